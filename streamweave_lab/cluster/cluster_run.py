@@ -381,6 +381,3 @@ def _store_identity(run: BaseRun) -> str:
     """Return a text that is the same for two objects that stand for one store."""
     writer = run._cluster.log if isinstance(run, ClusterRun) else getattr(run, "checkpoints", None)
     return repr(getattr(writer, "store", None))
-
-
-__all__ = ["ClusterRun"]

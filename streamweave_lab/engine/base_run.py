@@ -23,7 +23,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.config.tuning import arguments_by_node
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import AnyRun, take_verify
-from streamweave_lab.engine.ended_run import EndedRun, without_frames
+from streamweave_lab.engine.ended_run import EndedRun
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.read_losses import has_no_viewer, warn_of_losses
 from streamweave_lab.engine.reconfigure.changes import Changes, RunParts
@@ -36,7 +36,7 @@ from streamweave_lab.engine.reconfigure.requests import (
 )
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.engine.verbs.decorators import awaiting, on_own_loop
-from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError
+from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError, StreamweaveError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.recording.past import Past, recent_past_in
 from streamweave_lab.status.document import EventStatus, Status
@@ -384,7 +384,11 @@ class BaseRun(AnyRun, BasicRun):
             record.history = History(self.history.versions)  # without the configurations and their secrets
             record.replaced_by = self._parts.events.replaced_by
             if (failure := self.failure) is not None:
-                record.failure = without_frames(failure, shown(failure))
+                # Without the item and the real error, whose traceback would keep all frames alive, and so the run.
+                text = shown(failure)
+                record.failure = RunFailedError(
+                    failure.graph, failure.node, None, StreamweaveError(text), error_shown=text
+                )
             record.last_status = self.status()
             record.active_run = None  # this reference has kept the run alive until now
 

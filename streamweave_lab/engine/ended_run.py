@@ -100,11 +100,3 @@ class EndedRun(AnyRun):
         answer: Future[Any] = Future()
         answer.set_exception(IllegalMoveError(self.name, verb, self.last_status.state))
         return answer
-
-
-def without_frames(failure: RunFailedError, shown: str) -> RunFailedError:
-    """Return a copy of `failure` without its item, and with only the text `shown` in the place of its error.
-
-    The traceback of the real error would keep all frames alive, and with them the run.
-    """
-    return RunFailedError(failure.graph, failure.node, None, StreamweaveError(shown), error_shown=shown)

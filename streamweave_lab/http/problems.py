@@ -163,6 +163,3 @@ def _safe_repr(value: Any) -> str:
     except Exception as error:
         return f"<a {type(value).__name__} whose repr raises {type(error).__name__}>"
     return text if len(text) <= MAX_TEXT_LENGTH else f"{text[:MAX_TEXT_LENGTH]}…"
-
-
-__all__ = ["Problem", "problem_of", "problem_response", "to_json", "to_jsonable"]

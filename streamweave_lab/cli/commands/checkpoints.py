@@ -331,6 +331,3 @@ def _integrity_text(problems: tuple[str, ...]) -> str:
 
 def _or_dash(position: Any) -> Any:
     return "-" if position is None else position
-
-
-__all__ = ["checkpoints"]

@@ -102,6 +102,3 @@ def _shard_facts(log: ShardLog, shard: ShardRecord, waiting: int) -> dict[str, A
     except StateError:
         facts["state"] = "damaged"  # the command `checkpoints verify` says more
     return facts
-
-
-__all__ = ["cluster"]

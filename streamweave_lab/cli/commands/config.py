@@ -291,6 +291,3 @@ def _summary(version: dict[str, Any]) -> str:
     why = f"({version['why']})" if version["why"] else ""
     details = "; ".join([*restored, *changes, *version["notes"]])
     return " ".join(part for part in (details, why) if part)
-
-
-__all__ = ["config"]

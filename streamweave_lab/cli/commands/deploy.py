@@ -15,7 +15,7 @@ import shlex
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +23,7 @@ import click
 
 from streamweave_lab.cli.commands.deploy_options import cluster_options, take_cluster
 from streamweave_lab.cli.load_graph import load
-from streamweave_lab.cli.options import Seconds, WholeSeconds, chosen_on_term, on_term_option
+from streamweave_lab.cli.options import Seconds, WholeSeconds, chosen_on_term, on_term_option, stacked
 from streamweave_lab.cli.output import say
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.reconfigure.fitting import misfits
@@ -34,103 +34,86 @@ from streamweave_lab.ops.deploy.folder import other_files, write_files
 from streamweave_lab.ops.deploy.names import can_change
 from streamweave_lab.ops.deploy.shutdown import ShutdownTimes
 
-Command = Callable[..., Any]
-
 _DEFAULT_TIMES = ShutdownTimes()
 
 
-def _target_options(command: Command) -> Command:
-    """Add the options of all three commands."""
-    return _add_options(
-        command,
-        [
-            click.argument("target", metavar="GRAPH"),
-            click.option(
-                "--to",
-                "folder",
-                type=click.Path(path_type=Path, file_okay=False),
-                required=True,
-                help="Write into this folder. Files of an earlier call are replaced.",
-            ),
-            click.option("--config-class", metavar="NAME", help="The Config class, if the graph does not say which."),
-            click.option("--name", help="The name of the deployment; default: the graph's name."),
-            click.option(
-                "--port",
-                type=click.IntRange(1, 65535),
-                default=PORT,
-                show_default=True,
-                help="The port for probes, metrics and controls.",
-            ),
-        ],
-    )
+_target_options = stacked(
+    click.argument("target", metavar="GRAPH"),
+    click.option(
+        "--to",
+        "folder",
+        type=click.Path(path_type=Path, file_okay=False),
+        required=True,
+        help="Write into this folder. Files of an earlier call are replaced.",
+    ),
+    click.option("--config-class", metavar="NAME", help="The Config class, if the graph does not say which."),
+    click.option("--name", help="The name of the deployment; default: the graph's name."),
+    click.option(
+        "--port",
+        type=click.IntRange(1, 65535),
+        default=PORT,
+        show_default=True,
+        help="The port for probes, metrics and controls.",
+    ),
+)
+"""Adds the options of all three commands."""
 
 
-def _service_options(command: Command) -> Command:
-    """Add the options of commands that deploy a process."""
-    return _add_options(
-        command,
-        [
-            click.option(
-                "--config",
-                "settings",
-                type=click.Path(path_type=Path, dir_okay=False),
-                help="The configuration file to deploy. It must not contain secrets.",
-            ),
-            click.option(
-                "--drain-timeout",
-                type=Seconds(),
-                default=_DEFAULT_TIMES.drain,
-                show_default=True,
-                metavar="SECONDS",
-                help="How long a drain may take before the remaining items are dropped.",
-            ),
-            on_term_option("suspend, or drain if all sources are known to end"),
-            click.option(
-                "--secret",
-                "logins",
-                multiple=True,
-                metavar="NAME",
-                help="Also pass this secret of a server, such as kafka.password. Can be repeated.",
-            ),
-            click.option(
-                "--checkpoint-timeout",
-                type=Seconds(),
-                default=_DEFAULT_TIMES.checkpoint,
-                show_default=True,
-                metavar="SECONDS",
-                help="How long the last checkpoint may take.",
-            ),
-            click.option(
-                "--margin",
-                type=Seconds(),
-                default=_DEFAULT_TIMES.margin,
-                show_default=True,
-                metavar="SECONDS",
-                help="How long the process itself needs to exit.",
-            ),
-            click.option(
-                "--grace",
-                type=WholeSeconds(1),
-                metavar="SECONDS",
-                help="Time from the signal to the kill; default, and least: just over the sum of the times above.",
-            ),
-            click.option(
-                "--startup",
-                type=WholeSeconds(1),
-                default=300,
-                show_default=True,
-                metavar="SECONDS",
-                help="How long it may take to restore the last checkpoint and start.",
-            ),
-        ],
-    )
-
-
-def _add_options(command: Command, options: list[Any]) -> Command:
-    """Apply click's decorators to `command`, so that `--help` lists the options in this order."""
-    for option in reversed(options):
-        command = option(command)
-    return command
+_service_options = stacked(
+    click.option(
+        "--config",
+        "settings",
+        type=click.Path(path_type=Path, dir_okay=False),
+        help="The configuration file to deploy. It must not contain secrets.",
+    ),
+    click.option(
+        "--drain-timeout",
+        type=Seconds(),
+        default=_DEFAULT_TIMES.drain,
+        show_default=True,
+        metavar="SECONDS",
+        help="How long a drain may take before the remaining items are dropped.",
+    ),
+    on_term_option("suspend, or drain if all sources are known to end"),
+    click.option(
+        "--secret",
+        "logins",
+        multiple=True,
+        metavar="NAME",
+        help="Also pass this secret of a server, such as kafka.password. Can be repeated.",
+    ),
+    click.option(
+        "--checkpoint-timeout",
+        type=Seconds(),
+        default=_DEFAULT_TIMES.checkpoint,
+        show_default=True,
+        metavar="SECONDS",
+        help="How long the last checkpoint may take.",
+    ),
+    click.option(
+        "--margin",
+        type=Seconds(),
+        default=_DEFAULT_TIMES.margin,
+        show_default=True,
+        metavar="SECONDS",
+        help="How long the process itself needs to exit.",
+    ),
+    click.option(
+        "--grace",
+        type=WholeSeconds(1),
+        metavar="SECONDS",
+        help="Time from the signal to the kill; default, and least: just over the sum of the times above.",
+    ),
+    click.option(
+        "--startup",
+        type=WholeSeconds(1),
+        default=300,
+        show_default=True,
+        metavar="SECONDS",
+        help="How long it may take to restore the last checkpoint and start.",
+    ),
+)
+"""Adds the options of commands that deploy a process."""
 
 
 @click.group()
@@ -237,7 +220,8 @@ def systemd(target: str, folder: Path, executable: Path | None, systemd_version:
         raise click.UsageError("Windows has no systemd, and a unit needs the paths of Linux; write it there or in WSL")
     version = systemd_version or _local_systemd_version() or NOTIFY_RELOAD  # the first version with Type=notify-reload
     deployment, options = _load_deployment(target, options, pre_stop=0)
-    unit = Systemd(deployment, str(executable or _executable()), version, **options)
+    executable = executable or Path(sys.executable).with_name("streamweave-lab")  # the PATH of a service may lack it
+    unit = Systemd(deployment, str(executable), version, **options)
     _write(folder, units(unit))
     service_type = "notify-reload" if version >= NOTIFY_RELOAD else "notify"
     config_folder = f"/etc/streamweave/{deployment.name}"
@@ -363,11 +347,6 @@ def _note_if_not_installed(target: str) -> str | None:
     return f"note: the unit will not find {module.__name__} in {here}: install it, or add --working-directory"
 
 
-def _executable() -> Path:
-    """Return the command next to this interpreter, because it may not be on the PATH of a service."""
-    return Path(sys.executable).with_name("streamweave-lab")
-
-
 def _write(folder: Path, files: Mapping[str, str]) -> None:
     """Write the files, given as text by name, print their paths, and warn of other files in the folder."""
     for path in write_files(folder, files):
@@ -381,6 +360,3 @@ def _advise(*lines: str) -> None:
     """Print notes and next steps on stderr, because stdout has the list of files."""
     for line in lines:
         say(line, err=True)
-
-
-__all__ = ["deploy"]

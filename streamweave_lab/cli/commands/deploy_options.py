@@ -64,6 +64,7 @@ cluster_options = stacked(
         help="With --cluster: add workers if the graph is further behind in event time; 0: ignore the lag.",
     ),
 )
+"""Adds --cluster, and the options that need it."""
 
 _NO_VOLUME = "the state is in PostgreSQL, not on a volume; leave this option out"
 _ONLY_ONE_POD = {
@@ -90,6 +91,3 @@ def take_cluster(options: dict[str, Any]) -> Cluster | None:
     ):
         raise ConfigError("the options", problems)
     return Cluster(**cluster_values) if is_cluster else None
-
-
-__all__ = ["cluster_options", "take_cluster"]

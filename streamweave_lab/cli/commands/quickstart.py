@@ -19,7 +19,7 @@ from streamweave_lab.cli.open_lab import open_lab
 from streamweave_lab.cli.output import say
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.examples.flights import MINUTE, AirlineSoFar
-from streamweave_lab.jupyter.lab.quickstart import NAME, TAG, Copy, find, place
+from streamweave_lab.jupyter.lab.quickstart import find, place
 from streamweave_lab.showing import how_many
 
 
@@ -131,4 +131,3 @@ def counts(run: LocalRun) -> Iterator[str]:
 
 
 # Also exports the names with which tests find and copy the notebook.
-__all__ = ["NAME", "TAG", "Copy", "counts", "find", "open_lab", "place", "quickstart", "table"]

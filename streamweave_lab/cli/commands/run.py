@@ -213,6 +213,3 @@ def _console(log: Log | None) -> Console:
 
     logs_to_stderr = log is not None and log.sink is sys.stderr and log.level != "off"
     return Console(stderr=True, quiet=logs_to_stderr)
-
-
-__all__ = ["load_and_validate", "run"]

@@ -131,6 +131,7 @@ run_options = stacked(
         help="Exit with 75 instead of 0 if the run ends before its sources do. For jobs that must be repeated then.",
     ),
 )
+"""Adds all options of `run`."""
 
 
 def check_options(options: dict[str, Any]) -> None:

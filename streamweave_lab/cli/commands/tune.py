@@ -96,6 +96,3 @@ def _list_arguments(status: Status, nodes: list[str], as_json: bool) -> None:
         put_table(("node", "argument", "value", "from"), rows)
     else:
         say(f"{status.graph}: no node has an argument that can change during a run")
-
-
-__all__ = ["tune"]

@@ -160,20 +160,21 @@ def _problems_of_options(
         _certificate_problems(options),
         _history_problems(name, options),
         _log_problems(validation),
+        _watch_problems(file, options),
     )
     for check in checks:
         try:
             yield from check
         except StreamweaveError as error:
             yield as_cli_options(str(error))
+
+
+def _watch_problems(file: Path | None, options: dict[str, Any]) -> Iterator[str]:
     if options["watch_config"]:
-        try:
-            with needing("watching configuration files", "ops"):
-                import watchfiles  # noqa: F401 - `run` will need it
-        except StreamweaveError as error:
-            yield as_cli_options(str(error))
-    if options["watch_config"] and file is None:
-        yield "--watch-config: there is no file to watch; give one with --config FILE"
+        if file is None:
+            yield "--watch-config: there is no file to watch; give one with --config FILE"
+        with needing("watching configuration files", "ops"):
+            import watchfiles  # noqa: F401 - `run` will need it
 
 
 def _token_problems(name: str, options: dict[str, Any]) -> Iterator[str]:
@@ -219,6 +220,3 @@ def _log_problems(validation: Validation) -> Iterator[str]:
     settings = parse_settings(from_environment) if from_environment else find_settings(validation.config)
     if settings is not None and settings.path is not None and settings.level != "off":
         yield from (f"log: {problem}" for problem in writable(settings.path))
-
-
-__all__ = ["validate"]

@@ -83,6 +83,3 @@ def background_loop() -> asyncio.AbstractEventLoop:
             for name in ("httpx", "distributed.client"):
                 logging.getLogger(name).addFilter(lambda record: record.threadName != _THREAD_NAME)
         return _LOOP
-
-
-__all__ = ["attached", "background_loop", "hook_kernel", "register"]

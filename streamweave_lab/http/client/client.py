@@ -320,17 +320,3 @@ def trusted(verify: Verify) -> Trusted:
         raise ValueError(f"verify={str(path)!r} cannot be used: it holds no certificate in PEM form") from None
     except OSError as error:
         raise ValueError(f"verify={str(path)!r} cannot be used: {reason_of(error)}") from None
-
-
-__all__ = [
-    "Bearer",
-    "BusyError",
-    "HttpClient",
-    "LostError",
-    "RefusedRequest",
-    "Trusted",
-    "Verify",
-    "address",
-    "bearer",
-    "trusted",
-]

@@ -223,8 +223,6 @@ class StatusPoller:
             Observing(self._end_callbacks.pop(0)).call()
 
     def _report_events(self, before: Status, status: Status) -> None:
-        if not self._observers:
-            return
         # `decoding` returns known events as the same objects, and the newest first.
         known_ids = {id(event) for event in before.events}
         new_events = [event for event in status.events if id(event) not in known_ids]

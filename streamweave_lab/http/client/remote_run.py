@@ -348,11 +348,15 @@ class RemoteRun(AnyRun):
         """Ask the process for the form of its settings, and for their versions. Call this on `loop`."""
         return await self._caller.form(), await self._caller.history()
 
-    def _send_verb(self, verb: str, body: dict[str, Any]) -> Future[Any]:
-        body = body | {
-            name: seconds_if_duration(verb, name, body[name]) for name in _DURATION_ARGUMENTS if name in body
-        }
-        return asyncio.run_coroutine_threadsafe(self._caller.call(verb, _request_body(body)), self.loop)
+    def _send_verb(self, verb: str, arguments: dict[str, Any]) -> Future[Any]:
+        """Send the arguments that are not None, with secrets in plain text.
+
+        The request's "why" is the reason that the caller has given in an enclosing `with acting(…)`, if any.
+        """
+        given: dict[str, Any] = {"why": actor().why or None} | arguments
+        given |= {name: seconds_if_duration(verb, name, given.get(name)) for name in _DURATION_ARGUMENTS}
+        body = {name: decoding.unmasked(value) for name, value in given.items() if value is not None}
+        return asyncio.run_coroutine_threadsafe(self._caller.call(verb, body), self.loop)
 
     @staticmethod
     async def _await_report(kind: type[T], future: Future[Any]) -> T:  # noqa: ARG004 - for type checkers
@@ -370,7 +374,7 @@ async def _find_next_run(http: HttpClient, ended: weakref.ref[RemoteRun], last: 
     deadline = SYSTEM_CLOCK.now() + _NEXT_RUN_WAIT_SECONDS
     next_run = None
     try:
-        while SYSTEM_CLOCK.now() < deadline and not _is_detached(ended()):
+        while SYSTEM_CLOCK.now() < deadline and not getattr(ended(), "detached", False):
             with suppress(RemoteError, RefusedRequest):
                 status = decoding.status(await http.get("/status"), http.url, before=None)
                 if status.graph == last.graph and status.started_at not in (None, last.started_at):
@@ -383,19 +387,6 @@ async def _find_next_run(http: HttpClient, ended: weakref.ref[RemoteRun], last: 
     return next_run
 
 
-def _is_detached(run: RemoteRun | None) -> bool:
-    return run is not None and run.detached
-
-
-def _request_body(arguments: dict[str, Any]) -> dict[str, Any]:
-    """Return the body of a request: the arguments that are not None, with secrets in plain text, and a "why".
-
-    The "why" is the reason that the caller has given in an enclosing `with acting(…)`, if any.
-    """
-    reason = {"why": actor().why} if actor().why else {}
-    return reason | {name: decoding.unmasked(value) for name, value in arguments.items() if value is not None}
-
-
 def _sendable(argument: str, value: Any) -> Any:
     """Return the value of a node's argument as JSON can carry it: a timedelta as seconds, for example.
 
@@ -405,6 +396,3 @@ def _sendable(argument: str, value: Any) -> Any:
         value = checked_value(argument, value)
     is_json = value is None or isinstance(value, str | int) or (isinstance(value, float) and isfinite(value))
     return value if is_json else show(value, 80)
-
-
-__all__ = ["RemoteRun", "attach"]

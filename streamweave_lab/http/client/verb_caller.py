@@ -158,6 +158,3 @@ class VerbCaller:
                 state = {"state": "stopped", "ready": False, "reasons": ("stopped",), "causes": ("state",)}
                 if not self._poller.settled:
                     self._poller.accept(self._poller.last.model_copy(update=state))
-
-
-__all__ = ["VerbCaller"]

@@ -257,6 +257,3 @@ def _too_many(what: str, wait: float) -> Problem:
     seconds = max(1, int(wait + 0.999))  # rounded up
     sentence = f"too many {what} from this address; try again in {seconds} s"
     return Problem(429, "too-many", sentence, headers={"Retry-After": str(seconds)})
-
-
-__all__ = ["Limits", "RateLimiter"]

@@ -88,6 +88,3 @@ def _file_names(*files: File | None) -> str:
 def _refuse_password() -> str:
     """Refuse an encrypted key, because OpenSSL would ask for the password at the terminal."""
     raise ConfigError("TLS", ("the key is encrypted with a password; save it without one",))
-
-
-__all__ = ["Certificate", "certificate_of"]

@@ -191,6 +191,3 @@ def limited_protocol(limits: Limits, listener: BoundedListener) -> type[asyncio.
                 self._write_timer = None
 
     return LimitedProtocol
-
-
-__all__ = ["ACCEPTS_PER_TURN", "BoundedListener", "limited_protocol"]

@@ -378,7 +378,8 @@ def _parse_body(body: type[Body], text: bytes) -> Body:
         detail = f"the body is not JSON: {error}; send an object, such as {json.dumps(body.example)}"
         raise Problem(400, "malformed", detail) from error
     if not isinstance(document, dict):
-        detail = f"the body is a JSON {_json_type_name(document)}; send an object, such as {json.dumps(body.example)}"
+        kind = {list: "array", str: "string", bool: "boolean", type(None): "null"}.get(type(document), "number")
+        detail = f"the body is a JSON {kind}; send an object, such as {json.dumps(body.example)}"
         raise Problem(422, "invalid", detail)
     try:
         return body.model_validate(document)
@@ -400,10 +401,6 @@ def _describe_error(body: type[Body], error: ErrorDetails) -> str:
             )
             return f"{member}: is not known; {remedy}"
     return f"{member}: {error['msg']}"
-
-
-def _json_type_name(document: object) -> str:
-    return {list: "array", str: "string", bool: "boolean", type(None): "null"}.get(type(document), "number")
 
 
 def _wait_seconds(request: Request) -> float:

@@ -32,7 +32,7 @@ class EventFeed:
     """The newest events of one run. Numbers rise by one and are higher than those of any earlier server."""
 
     def __init__(self, run: BasicRun) -> None:
-        self._next_number = int(SYSTEM_CLOCK.wall() * 1e6)  # microseconds, so that a later server counts from higher up
+        self.newest_number = int(SYSTEM_CLOCK.wall() * 1e6)  # microseconds, so that a later server counts higher
         self._numbered_events: deque[tuple[int, EventStatus]] = deque(maxlen=MAX_KEPT_EVENTS)
         self._wakeups: set[asyncio.Event] = set()
         """One flag for each open stream. It is set when an event has arrived, or the feed is closed."""
@@ -59,11 +59,6 @@ class EventFeed:
         """Return how many streams are open."""
         return len(self._wakeups)
 
-    @property
-    def newest_number(self) -> int:
-        """Return the number of the newest event."""
-        return self._next_number - 1
-
     def close(self) -> None:
         """End every stream. May be called from any thread."""
         self._closed = True
@@ -86,13 +81,13 @@ class EventFeed:
                     if 0 < after < number - 1:  # a gap; a client that sent 0 expects no particular number
                         yield b": earlier events are no longer kept\n\n"
                     after = number
-                    yield _encode_event(number, event)
+                    yield b"id: %d\nevent: %s\ndata: %s\n\n" % (number, event.event.encode(), to_json(event))
                 seconds_left = ends_at - self._loop.time()
                 if seconds_left <= 0:
                     # Ask the client to reconnect in 100 ms. The id tells it where to resume, even if it got no event.
                     yield b"id: %d\nretry: 100\n\n" % after
                     return
-                if not await _is_set_within(min(KEEP_ALIVE_SECONDS, seconds_left), wakeup):
+                if not await is_set_within(min(KEEP_ALIVE_SECONDS, seconds_left), wakeup):
                     yield b": quiet\n\n"
         finally:
             self._wakeups.discard(wakeup)
@@ -109,8 +104,8 @@ class EventFeed:
             held_back.append(event)
 
     def _append(self, event: EventStatus) -> None:
-        self._numbered_events.append((self._next_number, event))
-        self._next_number += 1
+        self._numbered_events.append((self.newest_number + 1, event))
+        self.newest_number += 1
         self._wake_streams()
 
     def _wake_streams(self) -> None:
@@ -123,15 +118,9 @@ class EventFeed:
             wakeup.set()
 
 
-async def _is_set_within(seconds: float, wakeup: asyncio.Event) -> bool:
+async def is_set_within(seconds: float, wakeup: asyncio.Event) -> bool:
+    """Wait for the flag, for at most this many seconds. Return whether it was set."""
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             return await wakeup.wait()
     return False
-
-
-def _encode_event(number: int, event: EventStatus) -> bytes:
-    return b"id: %d\nevent: %s\ndata: %s\n\n" % (number, event.event.encode(), to_json(event))
-
-
-__all__ = ["EventFeed"]

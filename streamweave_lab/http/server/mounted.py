@@ -146,6 +146,3 @@ async def _end_run(run: Any, end: str, timeout: float) -> None:
     await run.done()  # raises RunFailedError if the run has failed
     if not is_clean:
         raise StreamweaveError(f"run {run.name!r} did not end cleanly: {report}")
-
-
-__all__ = ["Endpoints"]

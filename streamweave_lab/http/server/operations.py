@@ -23,6 +23,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.protocol import BasicRun, Verb
 from streamweave_lab.engine.verbs.requests import Arguments
 from streamweave_lab.http.problems import Problem, problem_of, to_jsonable
+from streamweave_lab.http.server.event_stream import is_set_within
 from streamweave_lab.status.document import Status
 
 MAX_KEPT = 256
@@ -81,9 +82,7 @@ class Operation:
 
     async def wait(self, seconds: float) -> bool:
         """Wait for the end, for at most this many seconds. Return whether the operation has ended."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self.released.wait()
+        await is_set_within(seconds, self.released)
         return self.has_ended
 
     @cached_property
@@ -225,6 +224,3 @@ def _progress(status: Status, seconds: float) -> dict[str, Any]:
         "queued": sum(edge.queued for edge in status.edges),
         "held": sum(node.held for node in status.nodes),
     }
-
-
-__all__ = ["Operation", "Operations", "ServableRun"]

@@ -372,6 +372,3 @@ def _url(host: str, port: int, *, tls: bool) -> str:
 def bracketed(host: str) -> str:
     """Return a host as it is written in a URL: an IPv6 address in brackets, and a name in lower case."""
     return f"[{host}]" if ":" in host and not host.startswith("[") else host.lower()
-
-
-__all__ = ["RunLink", "Server", "check", "serve", "token_for"]

@@ -22,10 +22,10 @@ from starlette.responses import Response, StreamingResponse
 
 from streamweave_lab.errors import MissingExtraError, NotHereError
 from streamweave_lab.extras import needing
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.items.redaction import redact_error
 from streamweave_lab.http.problems import Problem
 from streamweave_lab.http.server.endpoints import Api
-from streamweave_lab.operators.sinks import Collect
 from streamweave_lab.operators.values.tabular import Origin
 
 T = TypeVar("T")
@@ -66,7 +66,7 @@ async def check(api: Api, request: Request) -> Response:
         if query.chart is not None:
             problem = _import_charts().misfit(node, origin, query.chart)
         # "history": the rows are items in the order of arrival, as a Collect keeps them.
-        return {"history": isinstance(node, Collect), "problem": problem}
+        return {"history": facts_of(node).keeps == "all", "problem": problem}
 
     return _json_response(await _read_in_thread(api, request, read))
 
