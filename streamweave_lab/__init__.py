@@ -39,8 +39,10 @@ from streamweave_lab.operators.contents.facts import Withheld
 from streamweave_lab.operators.windows.calendar import Calendar
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Sliding, Tumbling
 from streamweave_lab.tracebacks.hooks import shorten_tracebacks as _shorten_tracebacks
+from streamweave_lab.tracebacks.script_end import watch_script_end as _watch_script_end
 
 _shorten_tracebacks()
+_watch_script_end()
 _complete_nodes()
 
 if TYPE_CHECKING:

@@ -26,7 +26,7 @@ from sphinx.pycode import ModuleAnalyzer
 from sphinx.util.docutils import SphinxDirective
 from sphinx.util.inspect import signature, stringify_signature
 
-NOT_MADE_BY_USERS = ("LocalRun", "Run", "Status")
+NOT_MADE_BY_USERS = ("Expression", "LocalRun", "RemoteRun", "Run", "Status", "Store", "Trace")
 VARIABLES = {"run": "LocalRun", "graph": "Graph"}
 """What texts mean by `run.drain()`."""
 

@@ -21,6 +21,7 @@ from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.replacing.succession import HandedOverState
 from streamweave_lab.errors import AbandonedError
 from streamweave_lab.recording.writer import wait_for_last_writes
+from streamweave_lab.tracebacks.script_end import Script
 
 _EXIT_SECONDS = 2.0
 """How long the interpreter waits at its end for a run in another thread to count what it drops."""
@@ -102,6 +103,7 @@ def _register_exit() -> None:
     if _ExitHook.process_id != os.getpid():
         atexit.unregister(_at_exit)
         atexit.register(_at_exit)
+        Script.has_run = True
         _ExitHook.process_id = os.getpid()
 
 

@@ -1,4 +1,4 @@
 """Show users the frames of their own program, not those of this package, and debug a failure in them.
 
-Read `frames.py` first.
+`script_end.py` finds out whether an exception has ended a script. Read `frames.py` first.
 """

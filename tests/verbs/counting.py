@@ -22,6 +22,10 @@ class Settings(sw.Config):
     place: str = "here"
 
 
+class WithVerify(Settings):
+    verify: int = sw.live(0)
+
+
 class Numbers(sw.Source[int]):
     waits = False
 

@@ -27,7 +27,7 @@ from streamweave_lab.errors import (
     StreamweaveError,
 )
 from streamweave_lab.jupyter.extension import end_runs
-from tests.verbs.counting import KINDS, PATIENCE, Starter, arrived, until
+from tests.verbs.counting import KINDS, PATIENCE, Starter, WithVerify, arrived, until
 
 
 def on_a_loop(test: Callable[..., Any]) -> Callable[..., None]:
@@ -281,6 +281,28 @@ async def test_a_watched_change_stays_unless_the_run_does_worse(run):
     assert settings_of(run) == (number + 2, values)
     assert (await run.history()).of(number + 1).outcome == "rolled_back"
     assert not run.status().config.last_reload_successful
+
+
+@on_a_loop
+async def test_configure_takes_verify_as_a_keyword_also_through_ask(run):
+    assert (await run.configure(limit=50, verify=0.01)).verified == 0.01
+    assert (await asyncio.wrap_future(run.ask("configure", limit=51, verify="10ms"))).verified == 0.01
+    assert (await run.configure({"mode": "reject"}, verify=600)).rolled_back
+    with pytest.raises(TypeError, match="give it once"):
+        await run.configure({"limit": 52}, 1, verify=2)
+    for wrong in ("soon", [1], True):
+        with pytest.raises(ValueError, match="verify must be a duration"):
+            await run.configure(limit=52, verify=wrong)
+    assert settings_of(run)[1]["limit"] == 51
+
+
+@on_a_loop
+async def test_a_field_that_is_called_verify_gets_the_keyword(starter):
+    run = await starter.start(config=WithVerify())
+    assert (await run.configure(verify=7)).verified == 0
+    assert settings_of(run)[1]["verify"] == 7
+    assert (await asyncio.wrap_future(run.ask("configure", None, 0.01, verify=8))).verified == 0.01
+    assert settings_of(run)[1]["verify"] == 8
 
 
 @pytest.mark.parametrize(("mode", "why"), [("unknown", "not this mode"), ("crash", "crashed")])

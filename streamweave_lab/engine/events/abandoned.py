@@ -1,7 +1,7 @@
 """Report *abandoned* runs: those that were still active when their event loop, their thread or the program ended.
 
 Such a run has dropped items, and usually nobody is left to ask it. So a line goes to stderr, and a script that would
-exit with code 0 exits with 120. The engine calls `set_exit_code` in its `atexit` hook.
+exit with code 0 exits with 120; any other code stays. The engine calls `set_exit_code` in its `atexit` hook.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.showing import how_many, printable
+from streamweave_lab.tracebacks.script_end import ends_with_zero
 
 
 class _ExitState:
@@ -68,7 +69,7 @@ def set_exit_code() -> None:
     has_uncaught_error = hasattr(sys, "last_value")
     is_interactive = hasattr(sys, "ps1") or in_kernel()
     is_decided = _ExitState.program_sets_code or has_uncaught_error or is_interactive or "pytest" in sys.modules
-    if _ExitState.has_abandoned_run and not is_decided:
+    if _ExitState.has_abandoned_run and not is_decided and ends_with_zero():
         _fail_exit()
 
 

@@ -73,9 +73,35 @@ def test_a_script_that_waits_for_its_runs_ends_well(tmp_path: Path) -> None:
     assert (script.returncode, script.stderr) == (0, "")
 
 
-@pytest.mark.long
-def test_an_error_of_the_script_keeps_its_own_exit_code(tmp_path: Path) -> None:
-    assert ended(tmp_path, 'graph().start(host="thread"); raise ValueError("mine")').returncode == 1
+CODES = {
+    "sys.exit(start() or 78)": 78,
+    "start(); raise SystemExit(78)": 78,
+    "start(); sys.exit('text')": 1,
+    "start(); raise ValueError('mine')": 1,
+    "start(); signal.signal(signal.SIGINT, signal.default_int_handler); signal.raise_signal(signal.SIGINT)": -2,
+    "try: sys.exit(start())\nfinally: raise SystemExit(78)": 78,
+    "try: sys.exit(start() or 78)\nexcept SystemExit: pass": 120,
+    "sys.exit(start())": 120,
+    "start(); sys.exit(0)": 120,
+    "start()": 120,
+}
+STARTS = {
+    "thread": 'graph().start(host="thread")',
+    "loop": "asyncio.run(main())",
+    "workers": 'asyncio.run(sw.Graph("job", sw.Replay("rows", range(99), every=60) >> sw.Count("end"))'
+    ".start(workers=1, shards=1).started())",
+}
+
+
+@pytest.mark.one_case_in(7)
+@pytest.mark.parametrize("end", CODES)
+@pytest.mark.parametrize("where", ["thread", "loop", pytest.param("workers", marks=pytest.mark.long)])
+def test_only_the_exit_code_0_is_replaced_and_open_files_lose_nothing(where: str, end: str, tmp_path: Path) -> None:
+    opening = f"file = open({str(tmp_path / 'out')!r}, 'w'); file.write('buffered')"
+    script = ended(tmp_path, f"import signal, sys\ndef start(): {STARTS[where]}\n{opening}\n{end}")
+    assert script.returncode == CODES[end], script.stderr
+    assert "run 'job': " in script.stderr
+    assert (tmp_path / "out").read_text() == "buffered"
 
 
 class Endless(Source[int]):
