@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.actor import acting
 from streamweave_lab.engine.verbs.table import VERBS, VerbRow
 from streamweave_lab.errors import ConfigError, IllegalMoveError, StreamweaveError
-from streamweave_lab.jupyter.findings import USUAL_TIMEOUT
 from streamweave_lab.jupyter.frames import text
 from streamweave_lab.showing import LONGEST_ERROR, show_error, show_text
+from streamweave_lab.status.findings import USUAL_TIMEOUT
 from streamweave_lab.status.losses import losses_text
 
 if TYPE_CHECKING:

@@ -29,13 +29,13 @@ from streamweave_lab.engine.registry import runs
 from streamweave_lab.engine.verbs import table as verbs
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.http.client.attached import attached
-from streamweave_lab.jupyter.findings import USUAL_TIMEOUT, drain_warning, findings, marks
 from streamweave_lab.showing import how_many, printable, printable_line
 from streamweave_lab.state.savepoints import check_name
+from streamweave_lab.status.diagnosis.conditions import sentences_on
 from streamweave_lab.status.document import NodeStatus, Status, shards_text
 from streamweave_lab.status.ending import ENDED, ended_text
 from streamweave_lab.status.explain import Explained
-from streamweave_lab.status.shards.problems import shard_troubles
+from streamweave_lab.status.findings import USUAL_TIMEOUT, drain_warning, findings, marks
 
 if TYPE_CHECKING:
     from streamweave_lab.http.client.attached import AttachedRun
@@ -347,7 +347,7 @@ class StatusTable(Table):
 
 def _shard_lines(status: Status) -> list[str]:
     """Return a line that counts shards and workers, and one for each of their troubles; none without shards."""
-    return [shards_text(status), *(text for _, text, _ in shard_troubles(status))] if status.shards else []
+    return [shards_text(status), *sentences_on(status, "shards")] if status.shards else []
 
 
 def _counts(node: NodeStatus) -> tuple[str, str]:

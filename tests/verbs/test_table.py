@@ -16,7 +16,6 @@ from streamweave_lab.engine.ended_run import EndedRun
 from streamweave_lab.engine.verbs.table import VERBS, Verb
 from streamweave_lab.extras import MODULES
 from streamweave_lab.http.server.server import serve
-from streamweave_lab.engine.starting.virtual_time import run_virtual
 
 FIRST_MEMBERS = (
     *("name", "settled", "status", "observe", "on_end", "ask", "done", "drain", "suspend", "stop", "configure"),
@@ -66,7 +65,7 @@ def test_a_run_that_was_released_still_has_its_history():
         await run.configure(least=3)
         await run.stop()
 
-    run_virtual(main())
+    asyncio.run(main())
     gc.collect()
     ended = sw.runs()["released"]
     assert isinstance(ended, EndedRun)

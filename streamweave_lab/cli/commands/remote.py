@@ -19,14 +19,16 @@ from streamweave_lab.cli.errors import as_cli_options, fail
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.options import (
     Seconds,
-    change_options,
     json_option,
     process_options,
     remote_run,
+    stacked,
+    verify_option,
     why_option,
 )
 from streamweave_lab.cli.output import put_json, say
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.verbs.table import VERBS, Verb
 from streamweave_lab.state.savepoints import Savepoint, check_name
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import slow_barrier
@@ -39,7 +41,6 @@ from streamweave_lab.status.losses import (
 )
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.protocol import Verb
     from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
     from streamweave_lab.http.client.remote_run import RemoteRun
     from streamweave_lab.status.document import Status
@@ -52,110 +53,35 @@ REPEAT_SECONDS = 10.0
 Result = Callable[[Any], tuple[str, Exit]]
 """Turns a report into a sentence and an exit code."""
 
-_timeout_option = click.option(
-    "--timeout",
-    type=Seconds(min=0),
-    default=30.0,
-    show_default=True,
-    metavar="SECONDS",
-    help="After this time the run is stopped, and the items that were left are counted.",
-)
+_OPTION_BY_MEMBER: dict[str, Callable[[Any], Any]] = {
+    "why": why_option,
+    "verify": verify_option,
+    "name": click.argument("name", metavar="NAME"),
+    "timeout": click.option(
+        "--timeout",
+        type=Seconds(min=0),
+        default=30.0,
+        show_default=True,
+        metavar="SECONDS",
+        help="After this time the run is stopped, and the items that were left are counted.",
+    ),
+}
 
 
-@click.command()
-@process_options
-@why_option
-@_timeout_option
-@json_option
-def drain(url: str | None, token_file: Path | None, ca: Path | None, why: str, timeout: float, as_json: bool) -> None:
-    """Finish all items in a run, close its windows and flush its sinks, then end it. It reads nothing new meanwhile.
+def _command(verb: Verb, result: Result, help_text: str) -> click.Command:
+    """Return the command for a verb. It has an option for each member of the verb's request."""
 
-    Exit codes: 0 everything was finished, 3 the drain dropped items: its time was up, or a pipe had more.
-    """
-    run = remote_run(url, token_file, ca)
-    if warning := drain_warning(run.status(), timeout):
-        say(f"{run.name}: {warning}", err=True)
-    request(run, "drain", as_json, _drain_result, why=why, timeout=timeout)
+    @stacked(process_options, *(_OPTION_BY_MEMBER[member] for member in VERBS[verb].request.model_fields))
+    def send(url: str | None, token_file: Path | None, ca: Path | None, as_json: bool = False, **body: Any) -> None:
+        run = remote_run(url, token_file, ca)
+        if verb == "drain" and (warning := drain_warning(run.status(), body["timeout"])):
+            say(f"{run.name}: {warning}", err=True)
+        if verb == "savepoint":
+            check_name(body["name"])
+        request(run, verb, as_json, result, **body)
 
-
-@click.command()
-@process_options
-@why_option
-@_timeout_option
-@json_option
-def suspend(url: str | None, token_file: Path | None, ca: Path | None, why: str, timeout: float, as_json: bool) -> None:
-    """Save a run's state in a checkpoint, with open windows, and end it. `run --checkpoint` continues from there.
-
-    Exit codes: 0 the checkpoint is saved, 3 it is saved but the rest of a pipe is lost, 70 it is not saved.
-    """
-    request(remote_run(url, token_file, ca), "suspend", as_json, _suspend_result, why=why, timeout=timeout)
-
-
-@click.command()
-@process_options
-@why_option
-@json_option
-def stop(url: str | None, token_file: Path | None, ca: Path | None, why: str, as_json: bool) -> None:
-    """End a run now. Items in flight are lost and counted; `drain` finishes them instead.
-
-    Exit codes: 0 the stop dropped nothing, 3 it dropped items.
-    """
-    request(remote_run(url, token_file, ca), "stop", as_json, _stop_result, why=why)
-
-
-@click.command()
-@process_options
-@why_option
-def pause(url: str | None, token_file: Path | None, ca: Path | None, why: str) -> None:
-    """Pause a run. It processes nothing until `resume`."""
-    request(remote_run(url, token_file, ca), "pause", as_json=False, result=lambda _: ("paused", Exit.DRAINED), why=why)
-
-
-@click.command()
-@process_options
-@why_option
-def resume(url: str | None, token_file: Path | None, ca: Path | None, why: str) -> None:
-    """Resume a paused run."""
-    request(
-        remote_run(url, token_file, ca), "resume", as_json=False, result=lambda _: ("resumed", Exit.DRAINED), why=why
-    )
-
-
-@click.command()
-@change_options
-def reload(
-    url: str | None, token_file: Path | None, ca: Path | None, why: str, verify: float | None, as_json: bool
-) -> None:
-    """Reload the configuration of a run. It applies all changes or, if one is not possible, none.
-
-    `config diff --url` shows what would change. Exit codes: 0 applied, 78 refused.
-    """
-    request(remote_run(url, token_file, ca), "reload", as_json, reload_result, why=why, verify=verify)
-
-
-@click.command()
-@process_options
-@why_option
-@json_option
-def checkpoint(url: str | None, token_file: Path | None, ca: Path | None, why: str, as_json: bool) -> None:
-    """Save a checkpoint of a run now, in the store that it was started with.
-
-    Exit codes: 0 the checkpoint is saved, 70 it is not.
-    """
-    request(remote_run(url, token_file, ca), "checkpoint", as_json, _checkpoint_result, why=why)
-
-
-@click.command()
-@click.argument("name", metavar="NAME")
-@process_options
-@why_option
-@json_option
-def savepoint(name: str, url: str | None, token_file: Path | None, ca: Path | None, why: str, as_json: bool) -> None:
-    """Save the state of a run as the savepoint NAME, which is never pruned. `run --resume NAME` goes back to it.
-
-    For a run that has ended, use `checkpoints save`.
-    """
-    request(remote_run(url, token_file, ca), "savepoint", as_json, _savepoint_result, why=why, name=check_name(name))
+    command = click.command(verb, help=help_text)(send)
+    return command if VERBS[verb].report is None else json_option(command)
 
 
 def request(run: RemoteRun, verb: Verb, as_json: bool, result: Result, **arguments: Any) -> None:
@@ -274,15 +200,55 @@ def _losses_clause(losses: tuple[Loss, ...]) -> str:
     return f"; dropped: {', '.join(map(str, losses))}" if losses else "; nothing was dropped"
 
 
-__all__ = [
-    "checkpoint",
+# --- The commands ---
+
+drain = _command(
     "drain",
-    "pause",
-    "reload",
-    "reload_result",
-    "request",
-    "resume",
-    "savepoint",
-    "stop",
+    _drain_result,
+    """Finish all items in a run, close its windows and flush its sinks, then end it. It reads nothing new meanwhile.
+
+    Exit codes: 0 everything was finished, 3 the drain dropped items: its time was up, or a pipe had more.
+    """,
+)
+suspend = _command(
     "suspend",
-]
+    _suspend_result,
+    """Save a run's state in a checkpoint, with open windows, and end it. `run --checkpoint` continues from there.
+
+    Exit codes: 0 the checkpoint is saved, 3 it is saved but the rest of a pipe is lost, 70 it is not saved.
+    """,
+)
+stop = _command(
+    "stop",
+    _stop_result,
+    """End a run now. Items in flight are lost and counted; `drain` finishes them instead.
+
+    Exit codes: 0 the stop dropped nothing, 3 it dropped items.
+    """,
+)
+pause = _command("pause", lambda _: ("paused", Exit.DRAINED), "Pause a run. It processes nothing until `resume`.")
+resume = _command("resume", lambda _: ("resumed", Exit.DRAINED), "Resume a paused run.")
+reload = _command(
+    "reload",
+    reload_result,
+    """Reload the configuration of a run. It applies all changes or, if one is not possible, none.
+
+    `config diff --url` shows what would change. Exit codes: 0 applied, 78 refused.
+    """,
+)
+checkpoint = _command(
+    "checkpoint",
+    _checkpoint_result,
+    """Save a checkpoint of a run now, in the store that it was started with.
+
+    Exit codes: 0 the checkpoint is saved, 70 it is not.
+    """,
+)
+savepoint = _command(
+    "savepoint",
+    _savepoint_result,
+    """Save the state of a run as the savepoint NAME, which is never pruned. `run --resume NAME` goes back to it.
+
+    For a run that has ended, use `checkpoints save`.
+    """,
+)

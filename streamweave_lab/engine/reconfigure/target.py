@@ -22,7 +22,6 @@ from streamweave_lab.engine.readings.readiness import why_not_ready
 from streamweave_lab.engine.reconfigure.tune_nodes import only_tunes, tune_nodes, with_short_queues
 from streamweave_lab.engine.reconfigure.verify import Health, Work
 from streamweave_lab.status.document import LoopStatus
-from streamweave_lab.status.health import without_item
 
 
 @dataclass(frozen=True)
@@ -70,7 +69,7 @@ class ConfigTarget(Protocol):
     def failure(self) -> str:
         """Describe a failed run. The text is stored, so it leaves out the error's message, which may quote an item."""
 
-    def tell(self, event: str, message: str, level: str = "info") -> None:
+    def tell(self, event: str, message: str, level: str = "info", subject: str | None = None) -> None:
         """Add an event to the run."""
 
 
@@ -139,7 +138,7 @@ class BarrierTarget:
             nodes[runner.node.name] = Work(sum(items_by_port.values()), runner.errors, restarts)
         loop = run.monitor.status() if run.monitor is not None else LoopStatus()
         reasons = why_not_ready(run, loop, run.lifecycle.state)
-        return Health(nodes, tuple(without_item(reason.said) for reason in reasons))
+        return Health(nodes, tuple(reason.without_item for reason in reasons))
 
     def refusals(self) -> tuple[str, ...]:
         """Return nothing: a node that cannot work with a configuration fails."""
@@ -150,6 +149,6 @@ class BarrierTarget:
         failure = self._run.failure
         return "failed" if failure is None else f"failed: {failure.node}: {type(failure.error).__name__}"
 
-    def tell(self, event: str, message: str, level: str = "info") -> None:
+    def tell(self, event: str, message: str, level: str = "info", subject: str | None = None) -> None:
         """Add an event to the run."""
-        self._run.events.add(event, message, level=level)
+        self._run.events.add(event, message, level=level, subject=subject)

@@ -48,9 +48,9 @@ _AUTH_STATUSES = (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.PROX
 class LostError(UnreachableError):
     """No answer came. `sent` says whether the request may have arrived."""
 
-    def __init__(self, message: str, *, sent: bool) -> None:
+    def __init__(self, message: str, *, sent: bool, code: str | None = None) -> None:
         self.sent = sent
-        super().__init__(message)
+        super().__init__(message, code=code)
 
 
 class BusyError(RemoteError):
@@ -58,7 +58,7 @@ class BusyError(RemoteError):
 
     def __init__(self, message: str, seconds: float) -> None:
         self.seconds = seconds
-        super().__init__(message)
+        super().__init__(message, code="busy")
 
 
 class RefusedRequest(Exception):  # noqa: N818 - callers turn it into an error of the package
@@ -128,11 +128,12 @@ class HttpClient:
         except httpx.ConnectTimeout:
             raise LostError(f"nothing answers at {self.url}: no connection in time", sent=False) from None
         except httpx.ConnectError as error:
-            raise LostError(self._why_no_connection(error), sent=False) from None
+            raise self._why_no_connection(error) from None
         except httpx.TimeoutException:
             raise LostError(f"the process at {self.url} does not answer in time", sent=True) from None
         except httpx.TransportError:
-            raise LostError(f"the connection to {self.url} was cut", sent=True) from None
+            code = "tls" if self.url.startswith("http:") else None  # a TLS server cuts a plain connection
+            raise LostError(f"the connection to {self.url} was cut", sent=True, code=code) from None
         if answer.is_redirect or not answer.headers.get("content-type", "").startswith(_JSON_TYPES):
             raise _not_a_run_error(answer, self.url)
         if not answer.is_success:
@@ -140,7 +141,9 @@ class HttpClient:
         try:
             return json.loads(answer.content)
         except ValueError:
-            raise UnreachableError(f"what answers at {self.url} is not a run: its answer is not JSON") from None
+            raise UnreachableError(
+                f"what answers at {self.url} is not a run: its answer is not JSON", code="address"
+            ) from None
 
     def _error_for(self, answer: httpx.Response) -> Exception:
         """Return the error for an answer in JSON whose status is not a success."""
@@ -154,26 +157,30 @@ class HttpClient:
                 else f"the run at {self.url} refuses the token: it is not the token of its server"
             )
         if refused.kind == "host":  # the Host header has none of the names that the server allows
-            return UnreachableError(f"the run at {self.url} does not accept this host name: {refused}")
+            return UnreachableError(f"the run at {self.url} does not accept this host name: {refused}", code="host")
         if refused.kind == "connections" or answer.status_code == HTTPStatus.TOO_MANY_REQUESTS:
             seconds = retry_after(answer.headers) or _DEFAULT_RETRY_SECONDS
             what = "connections" if refused.kind == "connections" else "requests"
             return BusyError(f"{self.url} gets too many {what}", seconds)
         return refused
 
-    def _why_no_connection(self, error: httpx.ConnectError) -> str:
-        """Return a message for the user, from the first known error among the causes of this one."""
+    def _why_no_connection(self, error: httpx.ConnectError) -> LostError:
+        """Return an error for the user, from the first known error among the causes of this one."""
         cause: BaseException | None = error
         while cause is not None:
             if isinstance(cause, ssl.SSLCertVerificationError):
                 why = cause.verify_message.rstrip(".")
-                return f"the certificate of {self.url} is not trusted: {why}; name its authority's file with verify="
+                return LostError(
+                    f"the certificate of {self.url} is not trusted: {why}; name its authority's file with verify=",
+                    sent=False,
+                    code="tls",
+                )
             if isinstance(cause, ssl.SSLError):
-                return f"{self.url} does not speak TLS; is it served as http?"
+                return LostError(f"{self.url} does not speak TLS; is it served as http?", sent=False, code="tls")
             if isinstance(cause, socket.gaierror):
-                return f"{self.url} cannot be reached: there is no such host"
+                return LostError(f"{self.url} cannot be reached: there is no such host", sent=False, code="address")
             cause = cause.__context__  # httpcore hides the cause with "from None"
-        return f"nothing answers at {self.url}: no process listens there"
+        return LostError(f"nothing answers at {self.url}: no process listens there", sent=False, code="closed")
 
 
 def _error_document(answer: httpx.Response) -> dict[str, Any]:
@@ -193,17 +200,23 @@ def _not_a_run_error(answer: httpx.Response, url: str) -> RemoteError:
         location = str(answer.headers["location"]).partition("?")[0]
         return UnreachableError(
             f"{url} is not a run but redirects to {location}: use that address if the run is served there; if it is "
-            f"a login page, connect to the process directly, without the proxy"
+            f"a login page, connect to the process directly, without the proxy",
+            code="proxy",
         )
     if status in _AUTH_STATUSES:
         return NotAllowedError(
             f"a proxy in front of {url} refuses the request with HTTP status {status}: connect to the process "
-            f"directly, or let the proxy pass on requests that have a bearer token"
+            f"directly, or let the proxy pass on requests that have a bearer token",
+            code="proxy",
         )
     if status in _GATEWAY_STATUSES:
-        return UnreachableError(f"a proxy answers at {url}, but does not reach the run behind it: HTTP status {status}")
+        return UnreachableError(
+            f"a proxy answers at {url}, but does not reach the run behind it: HTTP status {status}", code="proxy"
+        )
     content_type = answer.headers.get("content-type") or "nothing"
-    return UnreachableError(f"what answers at {url} is not a run: {path} gave HTTP status {status}, {content_type}")
+    return UnreachableError(
+        f"what answers at {url} is not a run: {path} gave HTTP status {status}, {content_type}", code="address"
+    )
 
 
 # --- The token ---

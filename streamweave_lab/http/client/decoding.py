@@ -20,11 +20,11 @@ from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
 from streamweave_lab.engine.verbs.table import VERBS
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RemoteError, StateError, UnreachableError
 from streamweave_lab.http.client.client import RefusedRequest
-from streamweave_lab.http.client.older_status import with_causes, with_diagnosis
 from streamweave_lab.installation import VERSION
 from streamweave_lab.recording.past import Past
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import Loss
+from streamweave_lab.status.older import completed
 
 T = TypeVar("T")
 
@@ -75,16 +75,12 @@ def status(document: Any, url: str, before: Status | None) -> Status:
     Raises: UnreachableError if the document is not a Status.
     """
     try:
-        decoded = Status.model_validate(document)
+        decoded = completed(Status.model_validate(document))
     except ValidationError as error:
         raise UnreachableError(
-            f"what answers at {url} is not a run that streamweave_lab {VERSION} can read: {_first_problem(error)}"
+            f"what answers at {url} is not a run that streamweave_lab {VERSION} can read: {_first_problem(error)}",
+            code="address",
         ) from None
-    # Older releases did not send these fields. They are derived from the sentences in the Status.
-    if "causes" not in decoded.model_fields_set:
-        decoded = with_causes(decoded)
-    if "bottleneck_node" not in decoded.model_fields_set:
-        decoded = with_diagnosis(decoded)
     if before is None:
         return decoded
     known_events = {_event_key(event): event for event in before.events}

@@ -20,6 +20,7 @@ from streamweave_lab.errors import RemoteError, UnreachableError
 from streamweave_lab.http.client import decoding
 from streamweave_lab.http.client.client import BusyError, HttpClient, RefusedRequest
 from streamweave_lab.showing import how_many
+from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import ENDED
 
@@ -88,9 +89,7 @@ class StatusPoller:
         return self.last.model_copy(
             update={
                 "stale_seconds": now - self._received_at,
-                "ready": False,
-                "reasons": (f"no news: {why}",),
-                "causes": ("no_news",),
+                **readiness(reason("no_news", f"no news: {why}")),
             }
         )
 

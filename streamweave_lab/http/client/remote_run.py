@@ -111,13 +111,13 @@ async def read_status(url: str, bearer: client.Bearer, trusted: client.Trusted, 
         raise UnreachableError(f"nothing answers at {url} within {timeout:g} s") from None
     except RefusedRequest as refused:
         raise UnreachableError(
-            f"what answers at {url} is not a run: /status gave HTTP status {refused.status}"
+            f"what answers at {url} is not a run: /status gave HTTP status {refused.status}", code="address"
         ) from None
     except LostError as error:
         message = str(error)
         if error.sent and url.startswith("http:"):  # a TLS server accepts the connection, and then cuts it
             message += "; if it is served with TLS, the address begins with https"
-        raise UnreachableError(message) from None
+        raise UnreachableError(message, code=error.problem_code) from None
     finally:
         await http.close()
 

@@ -25,6 +25,7 @@ from streamweave_lab.errors import NotAllowedError, RemoteError, UnreachableErro
 from streamweave_lab.http.client import decoding
 from streamweave_lab.http.client.client import BusyError, HttpClient, LostError, RefusedRequest
 from streamweave_lab.http.client.polling import StatusPoller
+from streamweave_lab.status.condition import readiness, reason
 
 RETRY_FOR_SECONDS = 30.0
 """Seconds for which a request is repeated after its answer was lost."""
@@ -155,6 +156,6 @@ class VerbCaller:
             # After a verb that ends the run, the process may have exited already. Then the report proves the end,
             # unless it is that of a suspend whose checkpoint was not written. Only a suspend's report has `committed`.
             if VERBS[verb].ends_run and getattr(report, "committed", True):
-                state = {"state": "stopped", "ready": False, "reasons": ("stopped",), "causes": ("state",)}
+                state = {"state": "stopped", **readiness(reason("state", "stopped"))}
                 if not self._poller.settled:
                     self._poller.accept(self._poller.last.model_copy(update=state))
