@@ -17,7 +17,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import values_of
 from streamweave_lab.columns.vector import EXACT, Array, Vector, distinct_of, largest, taken
-from streamweave_lab.graph.batch import BehindTime
+from streamweave_lab.graph.batch import all_behind, behind
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.on_columns import NeedsRows
 
@@ -54,16 +54,27 @@ class Times(Sequence[float]):
 
     def at(self, rows: slice | Array) -> Times:
         """Return the times of some rows."""
-        return Times(taken(self.seconds, rows), None if self.watermarks is None else taken(self.watermarks, rows))
+        return type(self)(taken(self.seconds, rows), None if self.watermarks is None else taken(self.watermarks, rows))
 
     def tolist(self) -> list[float]:
         """Return the times as floats. One that is before its watermark is a BehindTime, a float that records that."""
         times: list[float] = self.seconds.tolist()
         if self.watermarks is not None:
             for index in np.flatnonzero(self.seconds < self.watermarks).tolist():
-                times[index] = behind = BehindTime(times[index])
-                behind.watermark = self.watermarks.item(index)
+                times[index] = behind(times[index], self.watermarks.item(index))
         return times
+
+
+class MarkedTimes(Times):
+    """Event times that all carry their watermarks when they become a list, as timers need it."""
+
+    __slots__ = ()
+
+    watermarks: Array
+
+    def tolist(self) -> list[float]:
+        """Return each time as a BehindTime."""
+        return all_behind(self.seconds.tolist(), self.watermarks.tolist())
 
 
 def event_seconds(columns: Columns, time: Callable[[Any], Any], ahead: float | None) -> Array:

@@ -99,6 +99,14 @@ def behind(time: float, watermark: float) -> float:
     return marked
 
 
+def all_behind(times: list[float], watermarks: Iterable[float]) -> list[float]:
+    """Return plain event times, each with its watermark. This is `behind` without the cost of a call for each."""
+    marked: list[Any] = list(map(BehindTime, times))
+    for time, time.plain, time.watermark in zip(marked, times, watermarks, strict=False):  # noqa: B007 - it assigns
+        pass
+    return marked
+
+
 def watermarks_of(times: Iterable[float | None]) -> list[float]:
     """Return the watermark that each time carries; minus infinity where it has none."""
     return [getattr(time, "watermark", -inf) for time in times]

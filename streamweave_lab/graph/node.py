@@ -22,7 +22,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.config.model import Config, NoSettings
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import CallTimeoutError, GraphError, NotRunningError, StateError, user_failure
-from streamweave_lab.graph.batch import Batch, Failure
+from streamweave_lab.graph.batch import Batch, BehindTime, Failure, behind
 from streamweave_lab.graph.checks.plain_attributes import plain_attributes
 from streamweave_lab.graph.checks.user_functions import ignored_result_error
 from streamweave_lab.graph.declared_ports import DeclaredPorts, attribute_of
@@ -151,7 +151,12 @@ class Node(DeclaredPorts):
         self.flush()
 
     def advanced(self, frontier: float) -> None:
-        """Act on progress in event time: no item earlier than `frontier` (seconds) will come any more."""
+        """Act on progress in event time: no item earlier than `frontier` (seconds) will come any more.
+
+        A step with one input gets each item alone, after the frontier before it. That is slow; set `window_granularity`
+        if multiples of some seconds are exact enough. Of several frontiers without an item between them, as behind a
+        Filter, it may get only the last. So give `emit` a `time=` here that does not depend on `frontier`.
+        """
 
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier to promise downstream: earlier than `frontier` while items are held back."""
@@ -198,8 +203,12 @@ class Node(DeclaredPorts):
             getrefcount(item) > REFERENCES_OF_NEW if kind is dict else self._container_names != ()
         ):
             item = self._copy_if_kept(item)
+        if time is None:
+            time = self._item_time
+        elif type(self._item_time) is BehindTime:  # the result has another time, but the same place in the stream
+            time = behind(time, self._item_time.watermark)
         items.append(item)
-        times.append(self._item_time if time is None else time)
+        times.append(time)
 
     def flush(self) -> None:
         """Send what `emit` has collected. The run does this after every batch."""

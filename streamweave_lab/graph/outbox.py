@@ -15,9 +15,9 @@ class Outbox(Protocol):
     """The engine's side of one node. The methods of `Node` with the same names call these."""
 
     rows_behind: bool
-    """Whether some incoming event times may be a `BehindTime`, the time of an item that came behind the watermark.
+    """Whether some incoming event times may be a `BehindTime`, which carries the watermark before its item.
 
-    Some windows tell late items by that class. While this is false, they can skip the test.
+    Some windows tell late items by it, and a KeyedStep which timers come first. While this is false, they ignore it.
     """
 
     def send(self, port: str, items: list[Any], times: list[float] | None) -> None:

@@ -250,10 +250,10 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
         """Describe the value of a key, for tables and look-ups of state."""
         return Held(Parts(seen=Fact(True)) if self._forever else Parts(sent_at=Fact(instant(stored))))
 
-    def _on_time(self, batch: Batch) -> Iterator[tuple[Any, Any]]:
+    def _on_time(self, batch: Batch, watermarks: Sequence[float] = ()) -> Iterator[tuple[Any, Any]]:
         """Return the items that are not late, with their event times. With `within=math.inf`, none is late."""
         if not self._forever:
-            return super()._on_time(batch)
+            return super()._on_time(batch, watermarks)
         times: list[Any] = batch.times or [None] * len(batch.items)
         return zip(batch.items, times, strict=True)
 

@@ -22,6 +22,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine.core.event_time.item_watermarks import needs_each_watermark
 from streamweave_lab.engine.core.event_time.watermarks import Watermarker
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.batch import Batch
@@ -257,6 +258,8 @@ class _Check:
         """Yield batches and watermarks as a source would send them, with a cut after each place in `cuts`."""
         timed = bool(self.rows) and self.rows[0].time > -inf
         granularity = self.node.window_granularity
+        if timed and not granularity and needs_each_watermark(self.node):  # a run gives it the one before each item
+            cuts = list(range(len(self.rows)))
         # The engine's own way to put watermarks between items.
         watermarker = Watermarker(attrgetter("time") if timed else None, self.lag, granularity)
         ends = sorted({*(cut + 1 for cut in cuts), len(self.rows)})

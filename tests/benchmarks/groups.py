@@ -40,6 +40,7 @@ MODULES = (
     "kafka_window",
     "backlog",
     "keys",
+    "timers",
     "looking",
     "windows",
 )

@@ -7,6 +7,7 @@ must not change:
     Batch      [items, times]
     End        [run, "end", None]
     Example    [None, "example", item]
+    Carried    [None, "watermarks", watermarks]
 """
 
 from __future__ import annotations
@@ -33,7 +34,13 @@ class Example(NamedTuple):
     item: Any
 
 
-Entry = Batch | Watermark | End | Example
+class Carried(NamedTuple):
+    """The watermark before each item of the batch that is the next entry. They never go back."""
+
+    watermarks: list[float]
+
+
+Entry = Batch | Watermark | End | Example | Carried
 """A part of a block."""
 
 
@@ -50,6 +57,12 @@ class Block(NamedTuple):
     def items(self) -> int:
         """How many items it has."""
         return sum(len(entry) for entry in self.entries if isinstance(entry, Batch))
+
+
+def carried_by(entries: Sequence[Entry], index: int) -> list[float]:
+    """Return the watermarks before the items of an entry; none unless it is a batch that has them."""
+    before = entries[index - 1] if index else None
+    return before.watermarks if isinstance(before, Carried) else []
 
 
 def encode_entries(entries: Sequence[Entry], *, any_class: bool = False) -> bytes:
@@ -89,17 +102,20 @@ def _describe_unsendable_item(entries: Sequence[Entry], any_class: bool) -> str 
     return None
 
 
+def _storable(times: list[float]) -> list[float]:
+    """Return event times without NumPy's numbers, which cannot be encoded."""
+    return times if set(map(type, times)) <= {int, float} else [*map(float, times)]
+
+
 def _entry_as_list(entry: Entry) -> list[Any]:
-    # Event times may be NumPy's numbers, which cannot be encoded.
     if isinstance(entry, Batch):
-        times = entry.times
-        if times is not None and not set(map(type, times)) <= {int, float}:
-            times = [*map(float, times)]
-        return [entry.items, times]
+        return [entry.items, entry.times and _storable(entry.times)]
     if isinstance(entry, End):
         return [entry.run, "end", None]
     if isinstance(entry, Example):  # earlier releases take it for the End of another run, and so ignore it
         return [None, "example", entry.item]
+    if isinstance(entry, Carried):  # they ignore this one too
+        return [None, "watermarks", _storable(entry.watermarks)]
     return [None if entry.time is None else float(entry.time)]
 
 
@@ -108,4 +124,6 @@ def _entry_from_list(*parts: Any) -> Entry:
         return Watermark(parts[0])
     if len(parts) == 2:
         return Batch(*parts)
+    if parts[1] == "watermarks":
+        return Carried(parts[2])
     return Example(parts[2]) if parts[1] == "example" else End(parts[0])

@@ -2,20 +2,24 @@
 
 Each sending shard publishes numbered blocks, whose entries are batches, watermarks, and at last an End. A watermark is
 the sender's promise that no item with an earlier event time follows. A Receive takes the senders in turn, a block at a
-time, and merges their watermarks into one: its frontier is the lowest promise of the senders that still count.
+time, and merges their watermarks into one: its frontier is the lowest promise of the senders that still count. Items
+that carry their watermarks, as timers need it, are merged in the order of those.
 
 Its snapshot has the exact position in each sender's blocks, so a resumed shard reads every item once.
 """
 
 from __future__ import annotations
 
-from collections import deque
+from bisect import bisect_right
+from collections import Counter, deque
 from collections.abc import Mapping, Sequence
+from itertools import repeat
 from math import inf
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
-from streamweave_lab.cluster.exchange.blocks import Block, End, Example
-from streamweave_lab.graph.batch import Batch, Watermark
+from streamweave_lab.cluster.exchange.blocks import Block, Carried, End, Example, carried_by
+from streamweave_lab.graph.batch import Batch, Watermark, all_behind
 from streamweave_lab.graph.port import In
 from streamweave_lab.graph.source import END, Poll, Source, Wait
 
@@ -67,6 +71,11 @@ class _Sender:
     def fetched(self) -> int:
         """The number of the newest block that has arrived."""
         return self.waiting[-1].number if self.waiting else self.number
+
+    @property
+    def carried(self) -> list[float]:
+        """The watermarks before the items of the next entry; none unless it is a batch that has them."""
+        return carried_by(self.waiting[0].entries, self.entries) if self.waiting else []
 
     def finish_entry(self) -> None:
         """Move on to the next entry, which may be in the next block."""
@@ -171,6 +180,8 @@ class Receive(Source[Any]):
 
         Return False if the entry must wait for the watermarks of other senders.
         """
+        if sender.carried:
+            return self._take_merged(output, room)
         entry = sender.waiting[0].entries[sender.entries]
         if isinstance(entry, Batch):
             part = slice(sender.items, sender.items + room)
@@ -188,7 +199,7 @@ class Receive(Source[Any]):
                 return True
         elif isinstance(entry, Example):
             self._give_example_to_join(entry.item)
-        else:
+        elif not isinstance(entry, Carried):
             if isinstance(entry, End):
                 sender.over = entry.run == self._run
             elif entry.time is None:
@@ -198,6 +209,26 @@ class Receive(Source[Any]):
                 sender.is_idle = False
             self._add_watermarks(output)
         sender.finish_entry()
+        return True
+
+    def _take_merged(self, output: list[Any], room: int) -> bool:
+        """Add at most `room` items whose watermarks all senders have reached. Return whether there were any."""
+        reached = min((each.carried or [each.promised])[-1] for each in self._rotation if not each.over)
+        rows: list[tuple[float, _Sender, Any, float]] = []
+        for sender in self._senders.values():
+            if carried := sender.carried:
+                batch: Any = sender.waiting[0].entries[sender.entries]
+                part = slice(sender.items, min(sender.items + room, bisect_right(carried, reached)))
+                rows += zip(carried[part], repeat(sender), batch.items[part], batch.times[part])
+        if not rows:
+            return False
+        watermarks, senders, items, times = zip(*sorted(rows, key=itemgetter(0))[:room], strict=True)
+        output.append(Batch(list(items), all_behind(list(times), watermarks)))
+        self.position += len(items)
+        for sender, count in Counter(senders).items():
+            sender.items += count
+            if sender.items == len(sender.carried):
+                sender.finish_entry()
         return True
 
     def _give_example_to_join(self, item: Any) -> None:

@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from math import ceil, inf, isfinite
 from typing import Any, NamedTuple
 
-from streamweave_lab.cluster.exchange.blocks import End, Entry, Example
+from streamweave_lab.cluster.exchange.blocks import Carried, End, Entry, Example
 from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, MOST_IN_FLIGHT, Allowance, Credit, Passage
 from streamweave_lab.cluster.exchange.outgoing import NOTHING_SENT, Outgoing
 from streamweave_lab.graph.batch import Batch, Watermark
@@ -67,6 +67,8 @@ class Send(Sink[Any]):
     """
 
     hears_marks = True  # so the engine calls `forward_watermark`
+    keeps_times = False
+    """Whether the receivers get the watermark before each item, as timers need it."""
     is_full = False
     """Whether as many items are in flight as the receivers can read in a short time."""
     find_examples: Callable[[list[Any]], list[Any]] | None = None
@@ -120,8 +122,9 @@ class Send(Sink[Any]):
         """By receiver: the finished entries of its next block."""
         # The batch that is being joined for each receiver, and the watermark that will follow it.
         self._items: dict[int, list[Any]] = {receiver: [] for receiver in self._receivers}
-        self._times: dict[int, list[float]] = {receiver: [] for receiver in self._receivers}
+        self._times: dict[int, list[Any]] = {receiver: [] for receiver in self._receivers}
         self._pending_watermark: Watermark | None = None
+        self._newest_watermark = -inf
         self._has_times = False
         """Whether the items in `_items` have event times. One batch cannot mix both kinds."""
         self._is_poll_scheduled = False
@@ -138,6 +141,8 @@ class Send(Sink[Any]):
         if self.find_examples is not None:
             for item in self.find_examples(batch.items):
                 self._add_to_all(Example(item))
+        if self.keeps_times and batch.times:
+            batch = Batch(batch.items, self._with_watermarks(batch.times))
         items = self._items
         times = self._times
         if self._shards_of is None:
@@ -172,6 +177,7 @@ class Send(Sink[Any]):
             self._exact_from = -inf
             return
         self._pending_watermark = mark
+        self._newest_watermark = max(self._newest_watermark, mark.time)
         if mark.time >= self._exact_from:
             self._close_batches()
             if self._grid is None:
@@ -212,13 +218,26 @@ class Send(Sink[Any]):
         """Continue counting after the last block that was published."""
         self._last_block = state
 
+    def _with_watermarks(self, times: list[float]) -> list[Any]:
+        """Return pairs of a time and the watermark before its item. It may have come alone, or with an earlier item."""
+        pairs, newest = [], self._newest_watermark
+        for time in times:
+            if (watermark := getattr(time, "watermark", newest)) > newest:
+                newest = watermark
+            pairs.append((getattr(time, "plain", time), newest))
+        self._newest_watermark = newest
+        return pairs
+
     def _close_batches(self) -> None:
         """Turn the items gathered for each receiver into a batch entry, followed by the pending watermark."""
         mark = self._pending_watermark
         self._pending_watermark = None
         for receiver, entries in self._entries.items():
             if items := self._items[receiver]:
-                entries.append(Batch(items, self._times[receiver] or None))
+                if (times := self._times[receiver]) and self.keeps_times:
+                    entries.append(Carried([watermark for _, watermark in times]))
+                    times = [time for time, _ in times]
+                entries.append(Batch(items, times or None))
                 self._items[receiver] = []
                 self._times[receiver] = []
             if mark is not None:

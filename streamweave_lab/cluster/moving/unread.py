@@ -12,13 +12,13 @@ it followed when it was sent, so the move does not change which items are late.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby, repeat
 from math import inf
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from streamweave_lab.cluster.exchange.blocks import Block
+from streamweave_lab.cluster.exchange.blocks import Block, carried_by
 from streamweave_lab.cluster.moving.marks import edge_of_channel
 from streamweave_lab.cluster.moving.next_edges import next_edges, node_of, ports_of
 from streamweave_lab.cluster.moving.next_run import NextRun
@@ -147,7 +147,7 @@ def _unread_items(saved: SavedRun, edge: str) -> Iterator[_Item]:
                 continue
             for entry in entries:
                 if is_batch_entry(entry):
-                    yield from _items_of_batch(Batch(*entry), watermark_by_shard.get(shard, -inf), shard)
+                    yield from _items_of_batch(Batch(*entry), repeat(watermark_by_shard.get(shard, -inf)), shard)
                 else:
                     watermark_by_shard[shard] = entry[0]
 
@@ -170,18 +170,19 @@ def _items_of_blocks(blocks: list[Block], position: _ReadPosition, watermark: fl
     unfinished = [block for block in sorted(blocks, key=attrgetter("number")) if block.number > position.finished_block]
     entries = [entry for block in unfinished for entry in block.entries]
     items_read = position.items
-    for entry in entries[position.entries :]:
+    for index, entry in enumerate(entries[position.entries :], position.entries):
         if isinstance(entry, Batch):
             times = entry.times[items_read:] if entry.times else None
-            yield from _items_of_batch(Batch(entry.items[items_read:], times), watermark, sender)
+            watermarks = carried_by(entries, index)[items_read:] or repeat(watermark)
+            yield from _items_of_batch(Batch(entry.items[items_read:], times), watermarks, sender)
         elif isinstance(entry, Watermark) and entry.time is not None:
             watermark = max(watermark, entry.time)
         items_read = 0  # only the first entry can be partly read
 
 
-def _items_of_batch(batch: Batch, watermark: float, sender: int) -> Iterator[_Item]:
+def _items_of_batch(batch: Batch, watermarks: Iterable[float], sender: int) -> Iterator[_Item]:
     times = batch.times or repeat(None)
-    return map(_Item, batch.items, times, repeat(watermark), repeat(sender))
+    return map(_Item, batch.items, times, watermarks, repeat(sender))
 
 
 # --- Giving them to their next node ---

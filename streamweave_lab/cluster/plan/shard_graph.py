@@ -21,6 +21,7 @@ from streamweave_lab.cluster.plan.hot_keys import SampledKeys
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan, are_in_splits
 from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.connector_base.splits.progress import ShardProgress
+from streamweave_lab.engine.core.event_time.item_watermarks import ItemWatermarks
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
@@ -63,7 +64,7 @@ def graph_of_shard(
     own_nodes = _nodes_on(plan, shard, epoch, outgoing)
     if not own_nodes:
         return None
-    granularities, ahead = _granularities(plan.graph), _exchanges_ahead(plan)
+    granularities, ahead = _granularities(plan), _exchanges_ahead(plan)
     has_source = any(isinstance(node, Source) for node in own_nodes.values())
     edges: list[Edge] = []
     sends: dict[str, Node] = {}
@@ -117,6 +118,8 @@ def _make_send(
     # `shards_of(items)` gives the receiving shard of each item by its key, and samples keys to find frequent ones.
     shards_of = None if exchange.key is None else SampledKeys(target, exchange.key, plan.shards, route.shard)
     send = Send(exchange_name(edge), outgoing, receivers, shards_of, granularity, route)
+    # An item with a watermark waits until all senders have reached that, which is certain only if they send the same.
+    send.keeps_times = exchange.marks == "equal" and target in ItemWatermarks(plan.graph).readers
     if exchange.key is not None and facts_of(plan.graph[target]).matches_keys:
         # All shards of a join learn the shape of an input from a few example items, even if they get none of it.
         send.find_examples = cast(JoiningNode, plan.graph[target])._example_finder(edge.target.name)
@@ -165,13 +168,17 @@ def _progress_of_other_shards(outgoing: Outgoing, source: str, shard: int, shard
     return reach_of_others(outgoing.reaches(), source, shard, shards)
 
 
-def _granularities(graph: Graph) -> dict[str, float | None]:
+def _granularities(plan: SpreadPlan) -> dict[str, float | None]:
     """Return each node's *granularity* in seconds; None if there are no windows in or after the node.
 
     All boundaries of those windows are multiples of it. Only a watermark that crosses such a boundary must keep its
     exact place among the items.
     """
+    graph = plan.graph
     by_node = {node.name: node.window_granularity or None for node in graph}
+    if all(each.how == "local" or each.marks == "equal" for each in plan.edges):  # items can carry their watermarks
+        ways = ItemWatermarks(graph)
+        by_node = {node.name: ways.granularity_of(node) or None for node in graph}
     order = {name: place for place, name in enumerate(graph.nodes)}
     for edge in sorted(graph.edges, key=lambda edge: -order[edge.target.node.name]):
         sender, receiver = edge.source.node.name, edge.target.node.name

@@ -23,6 +23,7 @@ from streamweave_lab.cluster.plan.keys import KEY_GROUPS
 from streamweave_lab.cluster.user_code.classes import SentClasses
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.splits.in_splits import InSplits
+from streamweave_lab.engine.core.event_time.item_watermarks import passes_watermarks
 from streamweave_lab.engine.queue import Queue
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.code.origins import is_package_module
@@ -32,7 +33,7 @@ from streamweave_lab.graph.facts import facts_of, has_own_code
 from streamweave_lab.graph.fields.picking import is_same_pick
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
-from streamweave_lab.graph.own_names import declares
+from streamweave_lab.graph.own_names import declares, users_hook
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.combining.matching.node import shard_key
@@ -289,10 +290,15 @@ class _Planner:
         local_senders = [edge.source.node.name for edge in edges if id(edge) not in self._exchanges]
         if not edges or any(self._marks[name] == "own" or self._places[name] != places for name in local_senders):
             return "own"
-        # `frontier_out` gives the watermark to send on. An override may hold it back for longer on some shards.
-        holds_nothing = type(node).frontier_out is Node.frontier_out
-        has_equal_input = len(edges) == 1 and self._marks[edges[0].source.node.name] == "equal"
-        return "equal" if has_equal_input and holds_nothing else "shared"
+        if len(edges) > 1 or users_hook(node, ("frontier_out",)):
+            return "shared"
+        before = self._marks[edges[0].source.node.name]
+        # `frontier_out` gives the watermark to send on. That of a window depends on nothing but its frontier, which
+        # all shards get from the same senders. Other overrides may hold it back for longer on some shards.
+        if node.window_granularity and not local_senders and before == "shared":
+            return "equal"
+        holds_nothing = type(node).frontier_out is Node.frontier_out or passes_watermarks(node)
+        return "equal" if before == "equal" and (holds_nothing or node.window_granularity) else "shared"
 
     def _place(self, node: Node, places: frozenset[int], reason: str) -> None:
         self._places[node.name], self._reasons[node.name] = places, reason

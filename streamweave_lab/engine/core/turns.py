@@ -28,6 +28,7 @@ from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.columns.plan import ColumnPlan
 from streamweave_lab.engine.core.data_warnings import DataWarnings
 from streamweave_lab.engine.core.event_time import downtime
+from streamweave_lab.engine.core.event_time.item_watermarks import ItemWatermarks
 from streamweave_lab.engine.core.event_time.lateness.wiring import put_gauges
 from streamweave_lab.engine.core.event_time.watermarks import Frontier, judge_by_row
 from streamweave_lab.engine.core.failures.clean_ups import CleanUps
@@ -118,7 +119,8 @@ class Core(BarrierTracker):
         # Most windows need the sources to send a watermark at each window end. Those named in `by_row` do not, because
         # they see from each row's time whether it is late.
         by_row = judge_by_row(nodes, graph.edges)
-        self.granularity = granularity(*(node.window_granularity or 0.0 for node in nodes if node.name not in by_row))
+        ways = ItemWatermarks(graph._whole or graph)
+        self.granularity = granularity(*(ways.granularity_of(node) for node in nodes if node.name not in by_row))
         """Seconds. All windows that need watermarks end at multiples of this; None if there are no such windows."""
         self.row_granularity = granularity(*(node.window_granularity or 0.0 for node in nodes if node.name in by_row))
         """The same for the windows in `row_judging_windows`."""
@@ -138,6 +140,8 @@ class Core(BarrierTracker):
         """Says which nodes get whole columns instead of rows."""
         self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]
         self._finish_wiring()
+        for runner in self.runners:
+            ways.prepare(runner)
 
         self._source_mask = (1 << len(self.sources)) - 1
         self._plain = sum(runner.bit for runner in self.runners if type(runner) is NodeRunner and len(runner.ins) == 1)

@@ -68,7 +68,9 @@ class Timers:
 
     def cancel(self, key: Any) -> None:
         """Cancel every timer of `key`."""
-        for number in self._numbers_by_key.pop(key, {}).values():
+        if key not in self._numbers_by_key:
+            return
+        for number in self._numbers_by_key.pop(key).values():
             del self._by_number[number]
             if self.table.touched is not None:
                 self.table.touch((number,))
@@ -79,9 +81,11 @@ class Timers:
 
     def next(self) -> float:
         """Return the earliest instant; infinity if no timer is set."""
-        while self._heap and self._heap[0][1] not in self._by_number:
-            heappop(self._heap)
-        return self._heap[0][0] if self._heap else math.inf
+        while heap := self._heap:
+            if heap[0][1] in self._by_number:
+                return heap[0][0]
+            heappop(heap)
+        return math.inf
 
     def pop(self) -> tuple[float, Any]:
         """Remove the earliest timer, and return its instant and key. Raises: IndexError if no timer is set."""

@@ -14,6 +14,8 @@ import math
 import warnings
 from collections import deque
 from collections.abc import Iterator, Sequence
+from itertools import zip_longest
+from operator import lt
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
@@ -83,6 +85,10 @@ class HoldingNode(Node):
         """Return the watermark for the nodes downstream: the last multiple of `every` that the frontier has passed."""
         return self._floor(frontier)
 
+    def _watermark_before(self, time: float) -> float:
+        """Return the watermark before a result of this event time, if the frontier passed through every instant."""
+        return self._floor(min(time, self._reached))
+
     def _advance_to(self, reached: float) -> None:
         """Send or forget what is due, now that nothing earlier than `reached` will be accepted."""
         raise NotImplementedError
@@ -94,25 +100,26 @@ class HoldingNode(Node):
         start, _ = self._every.bounds(frontier)
         return start
 
-    def _on_time(self, batch: Batch) -> Iterator[tuple[Any, float]]:
+    def _on_time(self, batch: Batch, watermarks: Sequence[float] = ()) -> Iterator[tuple[Any, float]]:
         """Return the items to accept, with their event times.
 
-        Late items leave by `late`, and those without a usable event time by `error`.
+        Late items leave by `late`, and those without a usable event time by `error`. `watermarks` has the one before
+        each item, if sources do not cut their batches for this node.
         """
         items = batch.items
         times = batch.times
         reached = self._reached
-        if times is not None and _are_all_on_time(reached, times):
+        if times is not None and _are_all_on_time(reached, times) and not any(map(lt, times, watermarks)):
             return zip(items, times, strict=True)
         on_time: list[tuple[Any, float]] = []
         late: list[tuple[Any, float]] = []
         optional_times: Sequence[float | None] = times or [None] * len(items)
-        for item, time in zip(items, optional_times, strict=True):
+        for item, time, watermark in zip_longest(items, optional_times, watermarks, fillvalue=reached):
             if time is None:
                 self._reject(item, NoEventTimeError(self.name))
             elif not math.isfinite(time):
                 self._reject(item, ValueError(f"an event time must be a finite number of seconds, not {time}"), time)
-            elif time >= reached:
+            elif time >= reached and (time >= watermark or time >= self._floor(watermark)):
                 on_time.append((item, time))
             else:
                 late.append((item, time))

@@ -417,6 +417,9 @@ class WindowJoin(_Join[L, R, P]):
         """Pass the frontier on unchanged, because the results of open windows have later event times."""
         return frontier
 
+    def _watermark_before(self, time: float) -> float:
+        return min(last_instant(time), self._reached)
+
     def _advance_to(self, reached: float) -> None:
         if any(start < reached for start in self._windows):
             do_in_turns(self, self._sending(reached))

@@ -20,14 +20,15 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush
-from itertools import chain
+from itertools import chain, islice, repeat
+from operator import length_hint
 from typing import Any, Generic
 
 from typing_extensions import TypeVar
 
 from streamweave_lab.durations import Duration, Seconds, as_seconds
-from streamweave_lab.errors import HoldFullError, NoEventTimeError, NotRunningError, StateError, user_failure
-from streamweave_lab.graph.batch import Batch
+from streamweave_lab.errors import HoldFullError, NoEventTimeError, StateError, user_failure
+from streamweave_lab.graph.batch import Batch, behind, watermarks_of
 from streamweave_lab.graph.checks.user_functions import ignored_result_error
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names, picker
@@ -39,6 +40,7 @@ from streamweave_lab.operators.clocked.timers import TICK
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.step_state import KeyedStepState
+from streamweave_lab.operators.values.exact_time import last_instant
 from streamweave_lab.operators.values.sent_copies import SentCopies
 
 # Bound and default as in graph/port.py: for lambdas of which nothing is known.
@@ -46,6 +48,8 @@ K = TypeVar("K", bound=Any, default=Any)
 T = TypeVar("T")
 
 _NO_KEY: Any = object()
+_TIMERS_AT_ONCE = 64
+"""A batch's turn has room for so many timers, and for two more for each item. Further ones take further turns."""
 _KEYS_TOUCHED_AT_ONCE = 1000
 """How many keys are collected in `_keys_used` before they are touched in the tables that track changed values."""
 
@@ -78,12 +82,15 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     - `after(seconds)`, which calls `on_timeout(now)` once that much time has passed on the clock;
     - `cancel()`, which cancels the timers.
 
-    Items are processed as they arrive, so a timer may go off after items with later event times. With `in_order = True`
-    in the class, items wait until the frontier has passed them, and items and timers are processed in the order of
-    event time; of items with equal times, the first to arrive comes first. The node then advances only when the
-    frontier passes a multiple of `every` seconds, and an item earlier than the last of these is late and leaves by
-    `late`. So the results do not depend on the size of batches. An item without event time leaves by `error`, and so
-    does one that arrives while `hold` items wait.
+    Timers go off as if each item came alone, followed by its watermark, so speed and batches make no difference. The
+    item that moves the frontier past a timer comes before that timer, and can still cancel it.
+
+    Items are processed as they arrive. The run counts those that come after a later one of their key. With
+    `in_order = True` in the class, items wait until the frontier has passed them, and items and timers are processed in
+    the order of event time; of items with equal times, the first to arrive comes first. The node then advances only
+    when the frontier passes a multiple of `every` seconds, and an item earlier than the last of these is late and
+    leaves by `late`. An item without event time leaves by `error`, and so does one that arrives while `hold` items
+    wait.
 
     Items sent in `on_timer` have the event time for which the timer was set, or the time that the node had reached if
     that is later. Items sent in `on_timeout` have the frontier. When all inputs have ended, every timer that is still
@@ -150,9 +157,8 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     @property
     def key(self) -> K:
         """The key whose item or timer is being processed. Raises: StateError at any other moment."""
-        if self._outbox is None:
-            raise NotRunningError(self.name, "key")
         if self._key is _NO_KEY:
+            self._outbox_for("key")  # raises NotRunningError for a node that is only drawn
             raise StateError(f"{self!r} is not processing an item or a timer, so it has no key; `kept` has all keys")
         key: K = self._key
         return key
@@ -165,7 +171,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         """
         if self._item_time is None:
             raise NoEventTimeError(self.name)
-        return self._item_time
+        return getattr(self._item_time, "plain", self._item_time)
 
     @property
     def kept(self) -> dict[K, dict[str, Any]]:
@@ -272,27 +278,22 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         self._newest_by_key: dict[Any, float] = {}
         """The newest event time of each key that has values or timers. Checkpoints do not save it."""
         self._key_of_item = self._touched_key if self._key_expiry else self._key_of
+        self._has_item_watermarks = self._outbox is not None and self._outbox.rows_behind
+        """Whether event times carry the watermark before their item, as they come and as they leave."""
         self._ending = False
         """All inputs have ended, so timers that are set now would never go off."""
 
     def on_batch(self, port: str, batch: Batch) -> None:
-        """Process each item, and the timers that it sets for an instant that has passed; or hold the items back."""
+        """Process the items and the timers between them; or hold the items back."""
         self._check_opened()
         if self.in_order:
-            for item, time in self._on_time(batch):
-                if len(self._waiting) >= self._hold:
-                    self._reject(item, HoldFullError(self.name, self._hold, WAITING), time)
-                    continue
-                self._arrived += 1  # items with equal event times stay in the order in which they arrived
-                heappush(self._waiting, (time, self._arrived, item))
-            self.holds = len(self._waiting)
-        else:
-            times: Sequence[float | None] = batch.times or [None] * len(batch.items)
-            for item, item_time in zip(batch.items, times, strict=True):
-                self._dispatch_item(item, item_time)
-                if self._is_due(self._reached):
-                    deque(self._dispatching(self._reached), maxlen=0)  # runs the generator to its end
-        self._key = _NO_KEY
+            self._hold_back(batch)
+            return
+        items = iter(batch.items)
+        work = self._taking(items, batch.times or [None] * len(batch))
+        most = _TIMERS_AT_ONCE + 2 * len(batch)
+        if len(list(islice(work, most))) == most:
+            self._in_turns("on_batch", self._holding(items, work))
 
     def advanced(self, frontier: float) -> None:
         """Process the items and timers that the frontier has reached."""
@@ -368,6 +369,46 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         else:
             deque(work, maxlen=0)
 
+    def _taking(self, items: Iterator[Any], times: Sequence[float | None]) -> Iterator[None]:
+        """Process each item after the timers that the watermark before it has reached. Yield only after timers."""
+        timers, next_timer = self._timers.table.values, self._timers.next
+        watermarks = watermarks_of(times) if self._has_item_watermarks else repeat(-math.inf)
+        for time, watermark in zip(times, watermarks, strict=False):
+            if watermark > self._reached:
+                if next_timer() <= watermark:
+                    yield from self._dispatching(watermark)
+                self._reached = watermark
+            self._dispatch_item(next(items), time)
+            if timers and next_timer() <= self._reached:  # the item has set a timer for an instant that has passed
+                yield from self._dispatching(self._reached)
+        self._key = _NO_KEY
+
+    def _holding(self, items: Iterator[Any], work: Iterator[None]) -> Iterator[None]:
+        """Do `work`, and count in `holds` the `items` that it has not taken yet."""
+        counted = 0
+        for _ in work:
+            self.holds += length_hint(items) - counted
+            counted = length_hint(items)
+            yield
+        self.holds -= counted
+
+    def _hold_back(self, batch: Batch) -> None:
+        """Let the items wait for the frontier, unless they are late or too many."""
+        watermarks = watermarks_of(batch.times or ()) if self._has_item_watermarks else ()
+        for item, time in self._on_time(batch, watermarks):
+            if len(self._waiting) >= self._hold and watermarks:  # the watermark before this item may have made room
+                deque(self._advancing(max(self._reached, self._watermark_before(time))), maxlen=0)
+            if len(self._waiting) >= self._hold:
+                self._reject(item, HoldFullError(self.name, self._hold, WAITING), time)
+                continue
+            self._arrived += 1  # items with equal event times stay in the order in which they arrived
+            heappush(self._waiting, (getattr(time, "plain", time), self._arrived, item))
+        self.holds = len(self._waiting)
+
+    def _watermark_before(self, time: float) -> float:
+        """Go by the watermark that the time carries, because a subclass may send items with any event time."""
+        return self.frontier_out(getattr(time, "watermark", -math.inf))
+
     def _advancing(self, reached: float) -> Iterator[None]:
         """Process all that is due by the event time `reached`, and only then note that it is reached."""
         yield from self._dispatching(reached)
@@ -376,6 +417,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
 
     def _finishing(self) -> Iterator[None]:
         """Process all waiting items, and then each remaining timer and timeout once."""
+        self._has_item_watermarks = False  # event time moves no further
         while self._waiting:
             earliest_time = self._waiting[0][0]
             yield from self._dispatching(math.nextafter(earliest_time, math.inf))
@@ -387,22 +429,21 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         """Return whether a timer is due by the event time `until`, or an item waits before it."""
         if self._waiting and self._waiting[0][0] < until:
             return True
-        return len(self._timers) > 0 and self._timers.next() <= until
+        return self._timers.next() <= until
 
     def _dispatching(self, until: float) -> Iterator[None]:
         """Process, in the order of event time, the timers up to `until` and the items that wait before it."""
-        timers = self._timers
         waiting = self._waiting
         now = self._reached
-        while len(timers) or waiting:
+        while (timer_at := self._timers.next()) < math.inf or waiting:
             item_at = waiting[0][0] if waiting else math.inf
             # A timer comes before the items of its instant, as the end of a window does.
-            if len(timers) and timers.next() <= min(item_at, until):
-                now = self._dispatch_timer(now)
+            if timer_at <= item_at and timer_at <= until:
+                self._dispatch_timer(now)
             elif item_at < until:
                 now, _, item = heappop(waiting)
                 self.holds -= 1
-                self._dispatch_item(item, now)
+                self._dispatch_item(item, behind(now, now) if self._has_item_watermarks else now)
             else:
                 break
             yield
@@ -435,13 +476,14 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
             # Logic with timers goes by time. Other logic, such as a sum, may not care.
             self.tell("data.out_of_order", message, "warning" if users_hook(self, ("on_timer",)) else "info")
 
-    def _dispatch_timer(self, now: float) -> float:
-        """Process the earliest timer. `now` is the event time reached so far; return the one reached after it."""
+    def _dispatch_timer(self, now: float) -> None:
+        """Process the earliest timer. `now` is the event time that the frontier or the last item in order has had."""
         self._timer_time, self._key = self._timers.pop()
-        self._item_time = now = max(self._timer_time, now)
+        self._item_time = max(self._timer_time, now)
+        if self._has_item_watermarks:
+            self._item_time = behind(self._item_time, max(last_instant(self._timer_time), now))
         self._call_hook(self.on_timer, self._timer_time, Timer(self._key, self._timer_time))
         self._timer_time = -math.inf
-        return now
 
     def _timing_out(self, until: float, now: float) -> Iterator[None]:
         """Process the timeouts that are due by the time of day `until`. `now` is the argument for `on_timeout`."""

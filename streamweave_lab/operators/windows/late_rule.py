@@ -64,7 +64,8 @@ class LateRule:
 
 def late_rule_of(node: Node) -> LateRule | None:
     """Return the rule of a node; None if no item can be late there."""
-    rule = getattr(node, "_late_rule", None) if node.window_granularity else None  # only if it uses watermarks
+    # Only if it uses watermarks, or sends them to other shards.
+    rule = getattr(node, "_late_rule", None) if node.window_granularity or node.hears_marks else None
     return rule if isinstance(rule, LateRule) else None
 
 

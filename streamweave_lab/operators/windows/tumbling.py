@@ -83,7 +83,7 @@ class TumblingState(EventTimeState):
         late_indexes = [
             last - length_hint(remaining)
             for time in remaining
-            if time < on_time or (type(time) is BehindTime and had_ended(time))
+            if time < on_time or (type(time) is BehindTime and time < time.watermark and had_ended(time))
         ]
         if not late_indexes:
             return items, times

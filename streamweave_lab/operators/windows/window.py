@@ -25,7 +25,7 @@ from typing_extensions import TypeVar
 
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, StateError
-from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.batch import Batch, BehindTime
 from streamweave_lab.graph.checks.structure import WarnsAboutGraph
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
@@ -39,6 +39,7 @@ from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, Table
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import copy_state, returns_copy
+from streamweave_lab.operators.values.exact_time import last_instant
 from streamweave_lab.operators.windows.arrival_order import ArrivalOrder, folds_by_arrival
 from streamweave_lab.operators.windows.calendar import Calendar
 from streamweave_lab.operators.windows.counting import CountingState
@@ -421,6 +422,14 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         """Return the frontier to promise downstream. It stays behind while an earlier result may still be sent."""
         # `reached` subtracts the wait of final=True.
         return self._state.frontier_out(self._state.reached(frontier))
+
+    def _watermark_before(self, time: float) -> float:
+        """Return the watermark before a result of this event time, if the frontier passed through every instant."""
+        if type(time) is BehindTime:  # a late or refused item
+            return time.watermark
+        if isinstance(self._size, Session):
+            time -= self._options.allowed_lateness
+        return self._state.frontier_out(min(last_instant(time), self._state.reached(self._state._frontier_of_node)))
 
     def woken(self, now: float) -> None:
         """Send the panes that are due by the clock, and early results if it is time for them."""

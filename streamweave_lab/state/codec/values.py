@@ -171,7 +171,7 @@ def _itself(_writer: Writer, value: Any) -> Any:
 
 _WRITERS: dict[type, Callable[[Writer, Any], Any]] = {
     **dict.fromkeys((type(None), bool, float, bytes), _itself),
-    BehindTime: lambda _, value: float(value),  # an event time: a float with an attribute that need not be stored
+    BehindTime: lambda writer, value: writer.packable(value.plain),  # an event time, whose watermark is not stored
     int: _write_int,
     str: _write_str,
     list: Writer.list,

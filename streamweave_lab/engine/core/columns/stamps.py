@@ -23,7 +23,7 @@ from typing import Any
 import numpy as np
 
 from streamweave_lab.columns.batch import Columns
-from streamweave_lab.columns.times import Times, event_seconds
+from streamweave_lab.columns.times import MarkedTimes, Times, event_seconds
 from streamweave_lab.columns.vector import Array
 from streamweave_lab.engine.core.event_time.watermarks import Refuse, Watermarker
 from streamweave_lab.engine.core.interfaces import Turns
@@ -60,16 +60,18 @@ class ColumnWatermarker(Watermarker):
         # Minus infinity if a split of the source has no event time yet, and so holds the watermark back.
         batch_newest = min(seconds.max().item(), self.time_cap)
         times: Any = Times(seconds)
-        # If the watermark passes the end of a window that needs no cut, each row must carry the watermark before it.
-        if (
+        # Each row carries the watermark before it: for timers, or if that passes the end of a window that needs no cut.
+        if self.marks_all:
+            times = MarkedTimes(seconds, self._watermarks_before(seconds))
+            self.rows_behind = True
+        elif (
             (row_grid := self._row_grid) is not None
             and batch_newest > -inf
             and batch_newest - self._lag >= self._next_row_cut
         ):
             self._next_row_cut = self._next_multiple(row_grid, batch_newest)
             if self._may_be_behind(seconds):
-                newest_before_row = np.concatenate(([-inf], self._newest_up_to(seconds)[:-1]))
-                watermarks = np.maximum(newest_before_row, self.newest) - self._lag
+                watermarks = self._watermarks_before(seconds)
                 if (seconds < watermarks).any():
                     times = Times(seconds, watermarks)
                     self.rows_behind = True
@@ -79,6 +81,11 @@ class ColumnWatermarker(Watermarker):
             newest = self._newest_up_to(seconds)
             return self._cut_batch(items, times, Times(newest), list(self._cuts_of_columns(grid, newest)), batch_newest)
         return self._cut_batch(items, times, capped_times=(), cuts=[], batch_newest=batch_newest)
+
+    def _watermarks_before(self, seconds: Array) -> Array:
+        """Return the watermark before each row."""
+        newest_before_row = np.concatenate(([-inf], self._newest_up_to(seconds)[:-1]))
+        return np.maximum(newest_before_row, self.newest) - self._lag
 
     def _newest_up_to(self, seconds: Array) -> Array:
         """Return for each row the newest time up to it, but at most `time_cap`."""

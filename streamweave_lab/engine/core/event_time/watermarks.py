@@ -6,7 +6,8 @@ lag. An item is late if the watermark before it has passed the end of its window
 That must not depend on the size of batches. So a batch is cut wherever the watermark passes a possible end of a window,
 and a watermark is sent there. But with few items in each window, that makes tiny batches. A tumbling window needs no
 cuts if the nodes before it keep event times unchanged. It "judges rows" instead: each item that was behind the
-watermark at the source carries that watermark with it, in a time of the class `BehindTime`.
+watermark at the source carries that watermark with it, in a time of the class `BehindTime`. For timers, every item
+does: see `item_watermarks.py`.
 
 The lag may change between two batches. The Watermarker then works as if it had always had the new one. So after a raise
 its watermarks are for a while earlier than one that was sent. The source's runner sends that one again instead, and
@@ -22,7 +23,7 @@ from operator import length_hint
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from streamweave_lab.engine.core.event_time.watermark_jumps import Advances
-from streamweave_lab.graph.batch import Barrier, Batch, BehindTime, Watermark
+from streamweave_lab.graph.batch import Barrier, Batch, BehindTime, Watermark, all_behind
 from streamweave_lab.graph.items.event_time import event_times
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.values.exact_time import Grid, grid_of
@@ -173,6 +174,8 @@ class Watermarker:
         self._row_granularity = row_granularity
         self.rows_behind = False
         """Whether some event times were a `BehindTime`. The caller may reset this."""
+        self.marks_all = False
+        """Whether every event time is to be a `BehindTime`."""
         self.newest = -inf
         """The newest event time seen, in seconds, but at most `time_cap`."""
         self.time_cap = inf
@@ -214,7 +217,9 @@ class Watermarker:
             batch_newest = self.time_cap
             capped_times = [min(time, batch_newest) for time in times]
         cuts: list[int] = []  # after how many items a watermark must come
-        if (
+        if self.marks_all:
+            times = self._all_marked(times, capped_times)
+        elif (
             (row_grid := self._row_grid) is not None
             and batch_newest > -inf
             and batch_newest - self._lag >= self._next_row_cut
@@ -258,6 +263,14 @@ class Watermarker:
         valid = [index for index in range(len(items)) if index not in errors]
         return [items[index] for index in valid], [times[index] for index in valid]
 
+    def _all_marked(self, times: list[float], capped_times: list[float]) -> list[float]:
+        """Return each time with the watermark before its item."""
+        self.rows_behind = True
+        lag, newest = self._lag, self.newest
+        # `max` would take as long as all the rest.
+        after_each = [(newest := time if time > newest else newest) - lag for time in capped_times]
+        return all_behind(times, [self.watermark, *after_each])
+
     def _mark_behind(self, times: list[float], batch_newest: float) -> None:
         """Replace the time of each item that came behind the watermark by a `BehindTime`."""
         lag, newest = self._lag, self.newest
@@ -270,6 +283,7 @@ class Watermarker:
             elif time < watermark:
                 # The iterator knows the index, which is faster than `enumerate` for all the items on time.
                 times[len(times) - length_hint(remaining) - 1] = behind = BehindTime(time)
+                behind.plain = time
                 behind.watermark = watermark
                 self.rows_behind = True
 
@@ -305,11 +319,6 @@ class Watermarker:
         if newest == -inf:
             return -inf
         return grid.passed(newest - self._lag)
-
-
-def without_watermarks(times: Any) -> Any:
-    """Return a list or a column of event times without BehindTimes, which only the window they are for may use."""
-    return list(map(float, times)) if isinstance(times, list) else type(times)(times.seconds)
 
 
 def judge_by_row(nodes: Sequence[Node], edges: Sequence[Edge]) -> set[str]:

@@ -18,7 +18,6 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.batch_size import TurnCost
 from streamweave_lab.engine.core.channel import Channel
-from streamweave_lab.engine.core.event_time.watermarks import without_watermarks
 from streamweave_lab.engine.core.failures.error_kinds import ErrorKind, kind_of_error
 from streamweave_lab.engine.core.failures.reopening import Reopening
 from streamweave_lab.engine.core.interfaces import (
@@ -28,7 +27,7 @@ from streamweave_lab.engine.core.interfaces import (
 from streamweave_lab.engine.core.long_work import LongWork
 from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
 from streamweave_lab.engine.core.snapshots.own_state import OwnState
-from streamweave_lab.graph.batch import Batch, Failure
+from streamweave_lab.graph.batch import Batch, Failure, behind
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import Node, configure_node
 from streamweave_lab.status.losses import (
@@ -136,6 +135,9 @@ class RunnerBase:
 
     _doubts: DataWarnings | None = None
     """Gives the warnings once an expression of the node has met an ambiguous value or an absent field."""
+
+    watermark_before: Callable[[float], float] | None = None
+    """Returns the watermark before a result of this event time. Set if a later node needs that of each item."""
 
     reading: Channel
     """The input from which the node has got its latest batch."""
@@ -340,6 +342,8 @@ class RunnerBase:
             self.long_work.then(self._send_deferred, port, items, times)
         elif items:
             self.items_out[port] += len(items)
+            if self.watermark_before is not None and type(times) is list:
+                times = list(map(behind, times, map(self.watermark_before, times)))
             batch = Batch(items, times)
             core = self.core
             for channel in self.outs[port]:
@@ -356,9 +360,7 @@ class RunnerBase:
         self.core.failed_frames.free_with_next(error)  # so that tracebacks do not keep local variables alive
         if isinstance(error, StopIteration):  # loops in C would take it for the end of the items
             error = RuntimeError("the function raised StopIteration").with_traceback(error.__traceback__)
-        if time is not None:
-            time = float(time)  # not a BehindTime, which is only for windows
-        failure = Failure(self.node.name, item, error, time)
+        failure = Failure(self.node.name, item, error, None if time is None else float(time))  # not a BehindTime
         kinds = self.error_kinds
         kind = kind_of_error(error, kinds)
         kinds[kind] = kinds.get(kind, 0) + 1
@@ -375,8 +377,6 @@ class RunnerBase:
         if self.gauge is not None and items:
             self.gauge.late(items, times)
         if self.outs.get("late"):
-            if self.rows_behind:
-                times = without_watermarks(times)  # plain floats instead of BehindTimes
             self.send("late", items, times, may_defer=False)
         else:
             self.drop("late", len(items))

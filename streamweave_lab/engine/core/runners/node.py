@@ -46,7 +46,7 @@ from streamweave_lab.engine.core.interfaces import (
 )
 from streamweave_lab.engine.core.long_work import Increments
 from streamweave_lab.engine.core.runners.base import RunnerBase
-from streamweave_lab.graph.batch import Barrier, Batch, Watermark
+from streamweave_lab.graph.batch import Barrier, Batch, Watermark, plain_times, watermarks_of
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.operators.values.copies import copying_snapshot
 
@@ -162,6 +162,21 @@ class NodeRunner(RunnerBase):
             self.node.flush()
         self.taken = 0
         return n
+
+    def process_singly(self, process: Callable[[str, Batch], None], port: str, batch: Batch) -> None:
+        """Give `process` each item alone, after the watermark that its time carries."""
+        if batch.times is None:
+            process(port, batch)
+            return
+        for item, time, before in zip(batch.items, plain_times(batch.times), watermarks_of(batch.times), strict=True):
+            self.node.flush()
+            if before > self.frontier:
+                self.marking = True
+                NodeRunner.mark(self, self.reading, Watermark(before))  # subclasses expect marks from their channels
+                self.marking = False
+            else:
+                self._after_work(self.promise, self.idle)  # the last item may have freed what held the frontier back
+            self._after_work(process, port, Batch([item], [time]))
 
     # Watermarks and barriers
 

@@ -435,4 +435,8 @@ class SlicedState(SlidingState):
 
 def _behind(times: list[float]) -> Iterator[tuple[int, float, float]]:
     """Yield index, time and watermark of the items that were behind their source's watermark."""
-    return ((index, time, time.watermark) for index, time in enumerate(times) if type(time) is BehindTime)
+    return (
+        (index, time, time.watermark)
+        for index, time in enumerate(times)
+        if type(time) is BehindTime and time < time.watermark
+    )

@@ -34,7 +34,7 @@ from streamweave_lab.engine.core.event_time.lateness.trail import (
     watermarks_by_position,
     watermarks_by_time,
 )
-from streamweave_lab.graph.batch import Batch, BehindTime
+from streamweave_lab.graph.batch import Batch, BehindTime, watermarks_of
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.status.lateness.figures import SAMPLES, STEPS, LateFigures, LateItem, merged_figures, under_lags
 from streamweave_lab.status.losses import Loss
@@ -188,7 +188,11 @@ class Gauge:
         """
         frontier, closes, times = self._runner.frontier, self._rule.closes, batch.times
         with suppress(TypeError, ValueError, ArithmeticError):  # the receiver refuses items without a usable time
-            if times and (earliest := min(times)) <= frontier and closes(earliest)[0] <= frontier:
+            if times and self._runner.rows_behind:
+                pairs = zip(times, map(max, watermarks_of(times), repeat(frontier)), strict=True)
+                if late := [time for time, before in pairs if time <= before and closes(time)[0] <= before]:
+                    self._measure(self.ways[self._runner.reading], late)
+            elif times and (earliest := min(times)) <= frontier and closes(earliest)[0] <= frontier:
                 ordered = sorted(times)
                 late_count = bisect_right(ordered, frontier, key=lambda time: closes(time)[0])  # of closed windows
                 latest = ordered[late_count - 1]
