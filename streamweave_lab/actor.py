@@ -62,6 +62,3 @@ def clear_actor() -> None:
     events do not name that author.
     """
     ACTING.set(NOBODY)
-
-
-__all__ = ["ACTING", "NOBODY", "Actor", "acting", "actor", "clear_actor"]

@@ -186,15 +186,3 @@ def _int_or_float(seconds: Fraction) -> float:
 def _is_timedelta64(value: object) -> bool:
     """Return whether the value is a timedelta of NumPy, without importing NumPy."""
     return type(value).__name__ == "timedelta64"
-
-
-__all__ = [
-    "Duration",
-    "NotSecondsError",
-    "Seconds",
-    "as_seconds",
-    "parse_duration",
-    "seconds_above_zero",
-    "seconds_from_zero",
-    "seconds_if_duration",
-]

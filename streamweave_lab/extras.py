@@ -53,6 +53,3 @@ def needing(feature: str, extra: str) -> Iterator[None]:
         if any(f"{module}.".startswith(missing) for module in MODULES[extra]):
             raise MissingExtraError(feature, extra) from error
         raise
-
-
-__all__ = ["MODULES", "needing"]

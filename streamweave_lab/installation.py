@@ -76,6 +76,3 @@ def _quoted(word: str) -> str:
         return quote(word)
     needs_no_quotes = re.fullmatch(r"[\w./\\:-]+", word)
     return word if needs_no_quotes else f'"{word}"'
-
-
-__all__ = ["PACKAGE", "PACKAGE_FOLDER", "VERSION", "extra_command", "install_command", "upgrade_advice"]

@@ -369,23 +369,3 @@ def raised_where(place: str) -> str:
         return place
     # A Jupyter kernel names the file of a cell by a long number.
     return re.sub(r"^ at \d{6,10}\.py:", " in a cell, line ", f" at {place}")
-
-
-__all__ = [
-    "DATES_BEGIN",
-    "DATES_END",
-    "LONGEST",
-    "LONGEST_ERROR",
-    "Advice",
-    "error_chain",
-    "how_many",
-    "instant",
-    "printable",
-    "printable_json",
-    "printable_line",
-    "show",
-    "show_error",
-    "show_frames",
-    "show_text",
-    "show_traceback",
-]

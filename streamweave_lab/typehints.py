@@ -88,6 +88,3 @@ def _contains_strings(annotation: Any) -> bool:
     if get_origin(annotation) is Literal:  # its strings are values, not names of types
         return False
     return isinstance(annotation, str | ForwardRef) or any(map(_contains_strings, get_args(annotation)))
-
-
-__all__ = ["annotations_of", "as_written", "evaluated", "hints_of", "signature_of"]

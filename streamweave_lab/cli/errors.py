@@ -165,6 +165,3 @@ def _is_in_package(file: str) -> bool:
 
 def _is_library(file: str) -> bool:
     return "site-packages" in file or Path(file).is_relative_to(_STDLIB)
-
-
-__all__ = ["LoadError", "as_cli_options", "code_of", "exit_on_errors", "fail", "list_problems", "suggest"]

@@ -51,6 +51,3 @@ def exit_code(status: Status, *, to_end: bool = False) -> Exit:
 def sentence(status: Status) -> str:
     """Return the command's last line, which says how the run ended."""
     return f"run {status.graph} {ended_text(status)}"
-
-
-__all__ = ["Exit", "exit_code", "sentence"]

@@ -300,6 +300,3 @@ def _named_class(module: ModuleType, named: str) -> type[Config]:
     if not isinstance(found, type) or not issubclass(found, Config):
         raise LoadError(f"{module.__name__} has no Config class {named!r}; {suggest(named, classes_in(module))}")
     return found
-
-
-__all__ = ["Spec", "Target", "blame_user_code", "load"]

@@ -204,6 +204,3 @@ def _root_name(target: ast.AST) -> Iterator[str]:
         target = target.value
     if isinstance(target, ast.Name):
         yield target.id
-
-
-__all__ = ["run_statements_for"]

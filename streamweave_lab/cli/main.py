@@ -130,7 +130,5 @@ def main() -> None:
     """See a streaming dataflow graph run, learn from it, and operate it."""
 
 
-__all__ = ["Entry", "LazyGroup"]
-
 if __name__ == "__main__":
     main()

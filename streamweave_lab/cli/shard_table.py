@@ -49,6 +49,3 @@ def shard_cells(shard: ShardStatus, status: Status) -> tuple[str, ...]:
 def _age(timestamp: float | None, status: Status) -> str:
     # Never below 0: the clocks of other machines may differ.
     return "" if timestamp is None else f"{duration(max(0.0, status.taken_at - timestamp))} ago"
-
-
-__all__ = ["LEFT_HEADINGS", "RIGHT_HEADINGS", "framed_shards", "shard_cells"]

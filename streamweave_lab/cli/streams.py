@@ -143,6 +143,3 @@ def _is_open(descriptor: int) -> bool:
     except OSError:
         return False
     return True
-
-
-__all__ = ["OUTPUT", "flush_output", "open_missing_streams", "output_lost", "whole_process"]

@@ -204,6 +204,3 @@ async def _call(request: bytes, dask_worker: Any) -> bytes:
 def _is_not_our_call(record: logging.LogRecord) -> bool:
     """Filter out the line that Dask logs for each `_call`, and so for each heartbeat."""
     return record.args != (_call.__name__,)
-
-
-__all__ = ["DaskWorkers", "OwnWorkers", "configure"]

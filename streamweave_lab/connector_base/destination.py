@@ -137,6 +137,3 @@ def begun_anew(sink: object, where: object) -> StateError:
         f"{sink!r}: another run has begun to write to {where}, so this one cannot continue there; stop one of them, "
         f"or let it write elsewhere"
     )
-
-
-__all__ = ["Destination", "Pending", "Written"]

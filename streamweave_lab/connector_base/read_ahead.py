@@ -68,6 +68,3 @@ class ReadAhead(Generic[T]):
             with self._changed:
                 self._has_thread_finished = True
                 self._changed.notify_all()
-
-
-__all__ = ["ReadAhead"]

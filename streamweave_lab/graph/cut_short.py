@@ -35,6 +35,3 @@ def _is_cut_short(node: Node) -> bool:
     user_classes = [kind for kind in type(node).__mro__ if not is_package_module(kind.__module__)]
     has_end_hook = any(hook in vars(kind) for kind in user_classes for hook in _END_HOOKS)
     return node.cut_short_at_end or has_end_hook  # built-in nodes declare it with this flag
-
-
-__all__ = ["cut_short_by_drain", "is_known_to_end"]

@@ -66,6 +66,3 @@ def _missing_attribute_message(node: Any, name: str) -> str:
         if result_attributes:
             hint += f"; what it received in a run is in .{result_attributes[0]}"
     return f"{kind.__name__} {vars(node).get('name', '')!r} has no {name!r}; {hint}"
-
-
-__all__ = ["DeclaredPorts", "attribute_of"]

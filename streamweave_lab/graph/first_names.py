@@ -32,6 +32,3 @@ def first_names_of(classes: Iterable[type], extended: Container[type]) -> set[st
     """
     known = [each for each in classes if each.__name__ not in _LATER_BASES or each in extended]
     return {name for each in known for name in first_names().get(each.__name__, ())}
-
-
-__all__ = ["first_names", "first_names_of"]

@@ -141,6 +141,3 @@ def _accepts_arguments(function: Any, arguments: int) -> bool:
     except (TypeError, ValueError):
         return False
     return True
-
-
-__all__ = ["FORMER_HOOKS", "LOOKED_FOR", "is_our_member", "is_our_value", "may_be_ours", "override_warning"]

@@ -172,6 +172,3 @@ def _weekday(name: object) -> int:
 def _instant(day: date, clock_time: timedelta, zone: tzinfo) -> float:
     """Return the seconds since 1970 at which the clocks of a zone show `clock_time` on a day."""
     return (datetime.combine(day, time(), zone) + clock_time).timestamp()
-
-
-__all__ = ["Quiet", "as_quiet", "quiet_limit"]

@@ -33,6 +33,3 @@ def resource() -> dict[str, str]:
 def _random_id(_process_id: int) -> str:
     """Return a random id. The argument is only the key of the cache, so that a forked process gets an id of its own."""
     return str(uuid4())
-
-
-__all__ = ["instance_id", "resource", "service_name"]

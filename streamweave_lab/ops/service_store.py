@@ -71,6 +71,3 @@ def _copy_newest_checkpoints(folder: Path, file: Path) -> None:
             for checkpoint in sorted(checkpoints, key=lambda each: each.id):
                 # `passed_over` lists the damaged checkpoints that `latest` skipped. The new store does not have them.
                 new.write_in(db, replace(checkpoint, passed_over=()))
-
-
-__all__ = ["FOLDER_STORE", "SQLITE_STORE", "continue_in", "refuse_if_left"]

@@ -366,6 +366,3 @@ def watchdog_seconds(environ: Mapping[str, str]) -> float | None:
             return microseconds / 1e6
     problem = f"{text!r} is not a number of microseconds above 0; unset it"
     raise ConfigError(f"environment {WATCHDOG_USEC}", (problem,))
-
-
-__all__ = ["Notifier", "NotifySocket", "notifier_of", "notifying", "starting", "status_line", "watchdog_seconds"]

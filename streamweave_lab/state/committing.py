@@ -93,6 +93,3 @@ class Committing:
     def _may_pass(self, error: BaseException) -> bool:
         """Return whether this error of `committed` may be temporary, so that the call should be repeated."""
         return may_pass(error)
-
-
-__all__ = ["Committing"]

@@ -78,6 +78,3 @@ def _database_at(url: str, keep: int) -> Store:
         return PostgresStore(url, keep)
     except ValueError as error:
         raise StateError(f"the URL of the store cannot be used: {error}") from None
-
-
-__all__ = ["KEEP", "PLACES", "StoreOrPlace", "as_store", "store_at"]

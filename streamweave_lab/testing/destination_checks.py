@@ -395,6 +395,3 @@ def _hang_as_stale_writer(number: int, line: _Line | None, trial: _Trial) -> Non
     for future in successor:
         future.result()
     trial.resume()  # repeats the last write, which doubles rows if the stale writer has lowered the count
-
-
-__all__ = ["check_destination"]

@@ -324,6 +324,3 @@ def _flipped(data: bytes) -> bytes:
     """Return the data with one bit in the middle flipped."""
     middle = len(data) // 2
     return data[:middle] + bytes([data[middle] ^ 4]) + data[middle + 1 :]
-
-
-__all__ = ["Damage", "check_store", "damages_of", "example"]

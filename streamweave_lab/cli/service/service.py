@@ -285,6 +285,3 @@ async def _finish_requests() -> None:
     others = asyncio.all_tasks() - {asyncio.current_task()}
     if others:
         await asyncio.wait(others, timeout=ANSWER_SECONDS)
-
-
-__all__ = ["DRAIN_SECONDS", "Headless", "run_headless"]

@@ -298,6 +298,3 @@ class ShardLog:
             db.execute(
                 f"UPDATE streamweave_clusters SET {change} WHERE graph = ? AND run = ?", (*values, self.graph, run)
             )
-
-
-__all__ = ["ClusterRecord", "ShardLog", "ShardRecord", "Wanted"]

@@ -76,6 +76,3 @@ class SplitReader:
 
     def close(self) -> None:
         """Release everything."""
-
-
-__all__ = ["Chunk", "SplitReader"]

@@ -154,16 +154,3 @@ def unzip(file: IO[bytes], name: object) -> Iterator[bytes]:
         raise CutOffError(f"{name} cannot be unzipped: it is damaged or cut off ({error}); {_REMEDY}") from error
     except RuntimeError as error:  # a password, or a method that Python lacks
         raise OSError(f"{name} cannot be unzipped: {error}; unpack it with another program first") from error
-
-
-__all__ = [
-    "CHUNK_BYTES",
-    "SIGNATURE_BYTES",
-    "CutOffError",
-    "compression_of",
-    "is_hidden",
-    "is_workbook",
-    "recognise",
-    "unpack",
-    "unzip",
-]

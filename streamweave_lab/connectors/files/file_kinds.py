@@ -51,6 +51,3 @@ def wrong_format(name: object, head: bytes, wanted: str, own_source: str) -> Exc
     hint = reader_hint(head.decode("utf-8", "replace"), own_source)
     problem = binary_format(head) or f"is not {wanted}{hint}"
     return ValueError(f"{name} {problem}")
-
-
-__all__ = ["binary_format", "reader_hint", "wrong_format"]

@@ -250,6 +250,3 @@ def _is_readable(file: IO[bytes]) -> bool:
     poller = select.poll()
     poller.register(file, select.POLLIN)
     return bool(poller.poll(_POLL_MILLISECONDS))
-
-
-__all__ = ["STDIN", "Content", "Pipe", "is_pipe", "locate", "temporary_copy"]

@@ -94,6 +94,3 @@ def client_settings(server: KafkaServer) -> dict[str, Any]:
         for name, value in settings.items()
         if value is not None
     }
-
-
-__all__ = ["KafkaServer"]

@@ -92,6 +92,3 @@ def headers_of(pairs: Sequence[Any] | None) -> Mapping[str, Any]:
 def pairs_of(headers: Mapping[str, Any] | None) -> Iterable[tuple[str, Any]]:
     """Return all names and values of headers, in their order."""
     return headers.pairs if isinstance(headers, RepeatedHeaders) else (headers or {}).items()
-
-
-__all__ = ["Message", "NullMessage", "Origin", "RepeatedHeaders", "headers_of", "is_tombstone", "pairs_of"]

@@ -88,6 +88,3 @@ def check_client_id(node: object, client_id: object) -> None:
         return
     if not isinstance(client_id, str) or not client_id or not client_id.isprintable():
         raise GraphError(f"{node!r}: client_id must be printable text, not {show(client_id)}")
-
-
-__all__ = ["MQTTServer"]

@@ -195,6 +195,3 @@ def _position_in(snapshot: dict[str, Any]) -> dict[str, Any] | None:
         return None
     position: dict[str, Any] | None = splits[_SPLIT][0]  # the rest is the engine's own bookkeeping
     return position
-
-
-__all__ = ["MQTT"]

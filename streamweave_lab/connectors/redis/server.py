@@ -78,6 +78,3 @@ def check_field(node: object, field: object, message_format: object) -> None:
         raise GraphError(f"{node!r}: field must be the name of a field, not {show(field)}")
     if field is None and message_format != "json":
         raise GraphError(f'{node!r}: format= is for the content of one field; name it, such as field="data"')
-
-
-__all__ = ["RedisServer"]

@@ -79,6 +79,3 @@ class RedisStream(MessageSink[RedisServer]):
         if self.field is not None:
             return [self.field.encode(), self._payload(item)]  # encoded by the user's format=
         return entry_of(self._value_of(item))  # of a Message, only its value
-
-
-__all__ = ["RedisStream"]

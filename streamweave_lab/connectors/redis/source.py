@@ -213,6 +213,3 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
         except ValueError as error:
             return self._refused(as_dict(fields), ValueError(f"the message of {origin}: {error}"), origin)
         return self._items([payload], lambda _: origin)[0]
-
-
-__all__ = ["Redis"]

@@ -323,6 +323,3 @@ def _origin(url: httpx.URL) -> WebOrigin:
 def _status_text(status: int) -> str:
     """Return a status with its name, such as "404 Not Found"."""
     return f"{status} {httpx.codes.get_reason_phrase(status)}".strip()
-
-
-__all__ = ["Answer", "TooLargeError", "UnansweredError", "WebClient", "error_for_status", "retry_error", "tls_error"]

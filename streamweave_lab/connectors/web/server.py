@@ -122,6 +122,3 @@ class WebServer(Server):
             if len(word) >= _MIN_SECRET_LENGTH:
                 text = text.replace(word, MASK)
         return text
-
-
-__all__ = ["WebServer"]

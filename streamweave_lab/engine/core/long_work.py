@@ -163,6 +163,3 @@ class LongWork:
     def _is_failing(self) -> bool:
         """Return whether the node has failed in this turn, and waits for supervision to decide."""
         return any(failing is self._runner for failing, *_ in self._runner.core.failing)
-
-
-__all__ = ["LongWork"]

@@ -394,6 +394,3 @@ def _route(hops: list[Hop], columns: list[Point]) -> tuple[Point, ...]:
     target = hops[-1].target
     end, y = columns[target.layer][0], hops[-1].end_y
     return (*points, (end - target.left_margin, y), (end, y))
-
-
-__all__ = ["Box", "Layout", "Link", "Point", "layout"]

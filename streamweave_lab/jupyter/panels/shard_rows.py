@@ -83,6 +83,3 @@ def without_clock_fields(rows: dict[str, Row]) -> dict[str, Row]:
     return {
         shard: {name: value for name, value in row.items() if name not in _CLOCK_FIELDS} for shard, row in rows.items()
     }
-
-
-__all__ = ["ShardChanges", "shard_rows", "without_clock_fields"]

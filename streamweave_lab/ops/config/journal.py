@@ -308,6 +308,3 @@ def _unused_name(path: Path) -> Path:
 
 def _checksum(previous_checksum: str, text: str) -> str:
     return sha256(f"{previous_checksum} {text}".encode("utf-8", "backslashreplace")).hexdigest()
-
-
-__all__ = ["DamagedError", "Journal", "keep_history"]

@@ -144,6 +144,3 @@ def _is_being_written(path: Path) -> bool:
     except OSError as error:
         return error.errno == errno.EAGAIN
     return False
-
-
-__all__ = ["SETTLE_SECONDS", "Content", "Contents", "read_contents", "same_texts", "wait_until_complete"]

@@ -205,6 +205,3 @@ class Watch:
             with suppress(TimeoutError):
                 return future.result(_CHECK_SECONDS)
         return None
-
-
-__all__ = ["Watch", "watch_config"]

@@ -93,6 +93,3 @@ def _follow_links(path: Path) -> Iterator[Path]:
         except OSError:  # it is not a link
             break
     yield path.resolve()
-
-
-__all__ = ["access_problems", "needed_files"]

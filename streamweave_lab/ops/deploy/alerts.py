@@ -121,6 +121,3 @@ def _url_problem(url: str) -> str | None:
     if re.fullmatch(r"https?://[^\s\"\\#]+", url):
         return None
     return f"runbooks {url!r}: must be the URL of a page, such as https://docs.example/failures.html, without #"
-
-
-__all__ = ["PROCEDURES", "rules", "scrape_files"]

@@ -75,6 +75,3 @@ def _secret_problem(secret: str, values_in_file: Mapping[str, Any], field_names:
     if file_setting in values_in_file and not is_ordinary_field:
         return f"{file_setting}: names a file of this machine for the secret {secret}; {remedy}"
     return None
-
-
-__all__ = ["ConfigFile", "placeholder_secrets", "read_config_file"]

@@ -21,6 +21,3 @@ def other_files(folder: Path, files: Mapping[str, str]) -> list[Path]:
     """Return the files in the folder that may be left from an earlier call: same suffixes, but not in `files`."""
     endings = {Path(name).suffix for name in files}
     return sorted(path for path in folder.iterdir() if path.suffix in endings and path.name not in files)
-
-
-__all__ = ["other_files", "write_files"]

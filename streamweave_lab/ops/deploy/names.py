@@ -84,14 +84,3 @@ def unit_problem(name: str) -> str | None:
         f"name {name!r}: a unit allows only letters, digits, '_', '.' and '-', at most 200 characters; "
         f"give one with --name"
     )
-
-
-__all__ = [
-    "can_change",
-    "file_problem",
-    "image_problem",
-    "name_problem",
-    "namespace_problem",
-    "storage_class_problem",
-    "unit_problem",
-]

@@ -68,6 +68,3 @@ class ShutdownTimes:
         alternative = f", or a drain timeout of at most {longest_drain:g} s" if longest_drain > 0 else ""
         problem = f"a grace period of {wanted} s is too short for {terms} = {self.total:g} s"
         raise ConfigError("the grace period", (f"{problem}; give at least {least} s{alternative}",))
-
-
-__all__ = ["ShutdownTimes"]

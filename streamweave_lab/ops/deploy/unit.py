@@ -258,6 +258,3 @@ def _relative_path_problem(target: str, working_directory: str | None) -> str | 
     if not is_file or PurePosixPath(file_or_module).is_absolute() or working_directory:
         return None
     return f"graph {target!r}: a unit starts in /; write the full path of the file, or give --working-directory"
-
-
-__all__ = ["NOTIFY_RELOAD", "Systemd", "unit", "units"]

@@ -84,6 +84,3 @@ def _is_control(character: str) -> bool:
 def _is_undecodable_byte(character: str) -> bool:
     """Return whether Python uses this character for a byte that is not UTF-8, as in the names of old files."""
     return "\udc80" <= character <= "\udcff"
-
-
-__all__ = ["STATE_FOLDER", "command", "description", "escape_specifiers", "path_problem", "variable"]

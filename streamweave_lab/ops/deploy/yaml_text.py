@@ -33,6 +33,3 @@ def to_yaml(value: Any, comment: Sequence[str] = ()) -> str:
     head = "".join(f"# {line}\n" for line in comment)
     body: str = yaml.dump(value, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=110)
     return head + body
-
-
-__all__ = ["to_yaml"]

@@ -271,6 +271,3 @@ def _open_log(settings: LogSettings, default: Stream | None, source: str, *, fol
         return Log(sink, settings.level, profile=settings.profile, items=settings.items, follows=follows)
     except OSError as error:
         raise ConfigError(source, (str(error),)) from error
-
-
-__all__ = ["Log", "from_environment", "log_to", "service_log"]

@@ -84,6 +84,3 @@ def find_settings(config: Config | None) -> LogSettings | None:
 
 def _config_error(source: str, text: str, problem: str) -> ConfigError:
     return ConfigError(source, (f"{text!r}: {problem}",))
-
-
-__all__ = ["LEVELS", "VARIABLE", "Level", "LogSettings", "Profile", "find_settings", "parse_settings"]

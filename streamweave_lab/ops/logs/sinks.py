@@ -221,16 +221,3 @@ def write_to_stderr(sentence: str) -> None:
             if not writable:
                 return
         os.write(file, f"streamweave_lab: {printable(sentence)}\n".encode())
-
-
-__all__ = [
-    "FileSink",
-    "FunctionSink",
-    "OpenSink",
-    "SafeStream",
-    "Sink",
-    "Stream",
-    "make_stderr_safe",
-    "open_sink",
-    "write_to_stderr",
-]

@@ -142,6 +142,3 @@ class Writer(Generic[T]):
             with contextlib.suppress(Exception):  # the next record will try again
                 self._write(self._make_loss_record(missing))
                 self._losses_reported += missing
-
-
-__all__ = ["ROOM", "Writer"]

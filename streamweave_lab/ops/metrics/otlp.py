@@ -302,6 +302,3 @@ def _refusal_text(headers: Mapping[str, str], body: bytes) -> str:
         return str(Status.FromString(body).message)[:_LONGEST_QUOTE]
     except DecodeError:
         return ""
-
-
-__all__ = ["LONGEST_PAUSE", "Answer", "Collector", "Pushed", "Target", "read_answer", "switched_off", "target"]

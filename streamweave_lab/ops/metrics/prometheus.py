@@ -59,6 +59,3 @@ class _RunCollector(Collector):
             for labels, number in series.items():
                 metric.add_sample(sample_name, dict(zip(family.labels, labels, strict=True)), number)
             yield metric
-
-
-__all__ = ["exposition", "registry"]

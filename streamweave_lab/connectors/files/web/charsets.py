@@ -102,6 +102,3 @@ def _as_utf8(blocks: Iterator[bytes], charset: str, error_message: str) -> Itera
             yield text.encode()
     except UnicodeError:
         raise ValueError(error_message) from None
-
-
-__all__ = ["apply_declared_charset"]

@@ -245,6 +245,3 @@ def _header_pairs(headers: Any) -> list[tuple[str, str]]:
     if isinstance(headers, Mapping):
         return list(headers.items())
     return list(headers or ())
-
-
-__all__ = ["Answer", "Client"]

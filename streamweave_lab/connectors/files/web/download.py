@@ -267,6 +267,3 @@ class _RangeFile(io.RawIOBase):
     def close(self) -> None:
         self._blocks.close()
         super().close()
-
-
-__all__ = ["Download"]

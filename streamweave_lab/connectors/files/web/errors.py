@@ -20,6 +20,3 @@ class OutageError(DownloadError):
     def __init__(self, reason: str, retry_after: float = 0.0) -> None:
         super().__init__(reason)
         self.retry_after = retry_after
-
-
-__all__ = ["DownloadError", "OutageError"]

@@ -105,6 +105,3 @@ def linked_files(folder: str, depth: int | None, read: Callable[[str], bytes]) -
                     unread_folders.append(path)
                 elif depth is None:
                     raise OSError(f'its folders are more than {_MAX_DEPTH} deep; write "*/" for each level, not "**"')
-
-
-__all__ = ["linked_files", "refuse_web_page"]

@@ -75,6 +75,3 @@ class Retries:
         if outage.retry_after > max(seconds_left, _MAX_RETRY_AFTER_SECONDS):
             remedy = 'start later, or give more "retry_seconds" in storage_options='
             raise DownloadError(f"{outage} and asks to wait {outage.retry_after:,.0f} s; {remedy}")
-
-
-__all__ = ["RETRY_SECONDS", "Retries"]

@@ -209,6 +209,3 @@ class Kafka(MessageSource[T, KafkaServer]):
 def _saved_trusts_unmarked(state: dict[str, Any]) -> bool:
     """Return `_trusts_unmarked` of a snapshot. One without it is from a release that wrote no metadata."""
     return bool(state.get("trusts_unmarked", True))
-
-
-__all__ = ["Kafka"]

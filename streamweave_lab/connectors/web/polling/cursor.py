@@ -159,6 +159,3 @@ def _digest(identity: Any) -> str:
     except (TypeError, ValueError):  # a function in format= may return anything
         text = ascii(identity)
     return blake2b(text.encode(), digest_size=12).hexdigest()
-
-
-__all__ = ["NewRows", "Row", "checked_cursor"]

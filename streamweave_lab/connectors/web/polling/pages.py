@@ -119,6 +119,3 @@ def _pair_name(pair: str) -> str:
 
 def _as_parameter(value: Any) -> Any:
     return value.isoformat() if isinstance(value, date) else value
-
-
-__all__ = ["Pages", "checked_address", "next_link"]

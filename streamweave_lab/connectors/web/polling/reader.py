@@ -227,6 +227,3 @@ class PollReader(SplitReader):
         error = ValueError(f"page {poll.pages.number} of {server}: {server.hide(str(why))}; {_POLL_ABANDONED}")
         refused_page = self._source._refused(raw, error, Origin(str(server)))
         return _PageResult([*items_before, refused_page], has_failed=True)
-
-
-__all__ = ["Poll", "PollReader"]

@@ -162,6 +162,3 @@ class HTTP(MessageSource[T, WebServer]):
         from streamweave_lab.connectors.web.polling.reader import PollReader
 
         return PollReader(self, self._polling_state)
-
-
-__all__ = ["HTTP"]

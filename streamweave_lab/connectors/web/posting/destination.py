@@ -200,6 +200,3 @@ class PostDestination:
             self.close()
             self._client = WebClient(self._sink.server)
         return self._client
-
-
-__all__ = ["PostDestination"]

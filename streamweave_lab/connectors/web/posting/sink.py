@@ -63,6 +63,3 @@ class HTTPEndpoint(MessageSink[WebServer]):
         from streamweave_lab.connectors.web.posting.destination import PostDestination
 
         return PostDestination(self)
-
-
-__all__ = ["HTTPEndpoint"]

@@ -98,6 +98,3 @@ class EventParser:
             self._type = value[:_MAX_FIELD_BYTES].decode(errors="replace")
         elif name == b"retry" and value.isdigit():
             self.retry = float(value) / 1000
-
-
-__all__ = ["EventParser", "ServerEvent"]

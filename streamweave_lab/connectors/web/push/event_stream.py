@@ -142,6 +142,3 @@ class EventStream:
             jump = f"{self._source.server} was asked for the events after id {old_id} and went on with {new_id}"
             return f"{jump}, so {step - 1:,} are missing" if step > 0 else f"{jump}, so some may be missing or repeated"
         return None
-
-
-__all__ = ["EventStream"]

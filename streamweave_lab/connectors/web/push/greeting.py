@@ -98,6 +98,3 @@ def _as_json(message: object) -> str:
         return json.dumps(message, default=reveal_secret, allow_nan=False)
     except (TypeError, ValueError) as error:
         raise ValueError(f"a message in send= must be text, bytes or a value of JSON ({error})") from None
-
-
-__all__ = ["Greeting", "Send"]

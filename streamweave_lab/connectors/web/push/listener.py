@@ -288,6 +288,3 @@ class _InboxReader(SplitReader):
             written_at=(messages[0].received_at, messages[-1].received_at),
             position_after=lambda count: positions[count - 1],
         )
-
-
-__all__ = ["Arrival", "Inbox", "ListeningSource"]

@@ -167,6 +167,3 @@ def _next_message(connection: ClientConnection, server: WebServer) -> bytes:
                 pong = connection.ping()
         else:
             return bytes(payload)
-
-
-__all__ = ["connected", "error_for_close", "listen"]

@@ -114,6 +114,3 @@ def _discard_incoming(connection: ClientConnection) -> None:
     with suppress(ConnectionClosed):
         while True:
             connection.recv(decode=False)
-
-
-__all__ = ["SocketDestination"]

@@ -112,6 +112,3 @@ class SSE(ListeningSource[T]):
     def _set_guarantee_by_id(self, last_id: str) -> None:
         """Only with an id can the next connection ask for the events that were missed."""
         self.guarantee = "at least once" if last_id else "at most once"
-
-
-__all__ = ["SSE"]

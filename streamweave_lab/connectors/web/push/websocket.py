@@ -121,6 +121,3 @@ class WebSocketOut(Greeting, MessageSink[WebServer]):
     def _needs_commits(self, *, has_store: bool) -> bool:
         """Return whether items wait for their checkpoint: with a store, or on workers, where a run can be resumed."""
         return has_store or self._placement is not None  # only a node on workers has a placement
-
-
-__all__ = ["WebSocket", "WebSocketOut"]

@@ -46,6 +46,3 @@ def _clear(frame: FrameType | None) -> None:
             except RuntimeError:  # it is still running, and so are its callers
                 return
         frame = frame.f_back
-
-
-__all__ = ["FailedFrames"]

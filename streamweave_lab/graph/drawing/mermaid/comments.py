@@ -216,6 +216,3 @@ def _one_of(known: tuple[str, ...], given: str, what: str) -> str:
         close = get_close_matches(given, known, n=1)
         raise GraphError(f"{given!r} is not {what}; " + (f"did you mean {close[0]}?" if close else ", ".join(known)))
     return given
-
-
-__all__ = ["Comments"]

@@ -260,20 +260,3 @@ def quoted(text: str) -> str:
 def unquoted(text: str) -> str:
     """Return the text that was given to `quoted`."""
     return re.sub(r"#(\d+);", lambda found: chr(int(found[1])), text.replace("#quot;", '"'))
-
-
-__all__ = [
-    "COMMENT",
-    "DEFAULT_MODE",
-    "MODES",
-    "NUMBERS",
-    "Binding",
-    "MermaidNotes",
-    "Style",
-    "edge_label",
-    "escape_port",
-    "ports_of",
-    "quoted",
-    "to_mermaid",
-    "unquoted",
-]

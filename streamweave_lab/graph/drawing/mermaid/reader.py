@@ -264,6 +264,3 @@ def _role_of(node_name: str, edges: Sequence[EdgeShape], notes: MermaidNotes) ->
         return "source"
     own_outputs = {port for node, port in map(split_port, output_ports) if node == node_name}
     return "step" if own_outputs - {"error", "late"} else "sink"
-
-
-__all__ = ["Flowchart", "read_mermaid"]

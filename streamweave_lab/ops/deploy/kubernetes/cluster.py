@@ -88,6 +88,3 @@ def _target_problem(target: str) -> str | None:
         if module:
             suggestion = f"{module}:{name}"
     return f"graph {target!r}: workers must import it by the name of its module, not from a file; write {suggestion}"
-
-
-__all__ = ["Cluster", "worker_files"]

@@ -150,6 +150,3 @@ def _network_policy(options: PodOptions) -> Manifest:
             "ingress": [{"from": [{"podSelector": {"matchLabels": graph_labels}}]}],
         },
     }
-
-
-__all__ = ["cluster_files"]

@@ -132,14 +132,3 @@ def _database_variable(options: PodOptions, variable: str, key: str) -> dict[str
     """Return an environment variable whose value is this key of the database's Secret."""
     secret = {"name": f"{options.deployment.name}-database", "key": key}
     return {"name": variable, "valueFrom": {"secretKeyRef": secret}}
-
-
-__all__ = [
-    "DASK_ENVIRONMENT",
-    "SCHEDULER_PORT",
-    "TLS_FILES",
-    "coordinator_pod",
-    "scheduler_name",
-    "scheduler_pod",
-    "worker_pod",
-]

@@ -37,6 +37,3 @@ def job(options: PodOptions, metadata: dict[str, Any], pod_metadata: dict[str, A
             "template": {"metadata": pod_metadata, "spec": {**pod_spec(options), "restartPolicy": "Never"}},
         },
     }
-
-
-__all__ = ["JOB_COMMENT", "job"]

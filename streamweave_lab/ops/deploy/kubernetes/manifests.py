@@ -283,6 +283,3 @@ def _needs_server_side(options: Kubernetes) -> bool:
     escape_bytes = sum(5 * text.count(character) for character in "<>&")
     safety_margin = 100
     return len(text.encode()) + escape_bytes + len(_LAST_APPLIED_ANNOTATION) + safety_margin > _ANNOTATIONS_LIMIT
-
-
-__all__ = ["Kubernetes", "manifests"]

@@ -222,20 +222,3 @@ def _volume_mount(folder: Folder) -> dict[str, Any]:
     """Mount the whole folder, because a file mounted with subPath does not change when its ConfigMap does."""
     mount = {"name": folder.name, "mountPath": folder.path}
     return mount if folder.writable else {**mount, "readOnly": True}
-
-
-__all__ = [
-    "CONTAINER",
-    "HOST",
-    "STATE_FOLDER",
-    "Folder",
-    "PodOptions",
-    "config_path",
-    "container",
-    "escape",
-    "pod",
-    "pod_spec",
-    "probe",
-    "run_pod",
-    "secret_folder",
-]

@@ -99,6 +99,3 @@ def _suggested_size(text: str) -> str:
     if number and 32 <= int(number[1]) < 1024 * 1024:  # from 32 MiB to 1 TiB
         return f"{number[1]}Mi"
     return "512Mi"
-
-
-__all__ = ["LEAST_MEMORY", "LEAST_VOLUME", "cpu_note", "cpu_problem", "size_problem"]

@@ -184,6 +184,3 @@ def _watch(lease: ref[PostgresLease]) -> None:
 
 def _apply_settings(db: Database, settings: Mapping[str, str], *, is_local: bool) -> None:
     db.execute(_SET, (is_local, [*settings], [*settings.values()]))
-
-
-__all__ = ["PostgresLease"]

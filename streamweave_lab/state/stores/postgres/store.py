@@ -196,6 +196,3 @@ class _PieceTables:
         if (schema := self.schema_to_create_in) is not None:
             tables = in_tables.TABLES.items()
             create_tables(db, [f"CREATE TABLE IF NOT EXISTS {schema}.{name} {columns}" for name, columns in tables])
-
-
-__all__ = ["PostgresStore"]
