@@ -44,7 +44,7 @@ def values_of(expression: Expression, columns: Columns) -> Vector:
     """Return the value of an expression for each row. Raises: NeedsRows, also if it would fail for some row."""
     symbol, operands = expression.symbol, expression.operands
     if symbol == "field":
-        return columns.vector(operands[0])
+        return _with_meaning(expression, columns.vector(operands[0]))
     if symbol == "value":
         return _constant(operands[0], len(columns))
     first, *others = (values_of(each, columns) for each in operands if isinstance(each, Expression))
@@ -60,6 +60,21 @@ def values_of(expression: Expression, columns: Columns) -> Vector:
         if missing is not None and missing.all() and symbol not in ("fill_null", *BITS):
             return Vector("float", np.zeros(len(columns)), missing)
         raise NeedsRows(f"{expression} must be calculated row by row for these values") from None
+
+
+def _with_meaning(field: Expression, vector: Vector) -> Vector:
+    """Return the column of a field with the meaning that the empty cells of a CSV file have for it."""
+    meaning, labels, missing = field._meaning, vector.labels, vector.missing
+    if meaning is None:
+        return vector
+    if meaning(None) == "" and missing is not None:
+        if labels is None:
+            raise NeedsRows(f"{field} is compared with an empty text")
+        return Vector("label", np.where(missing, len(labels), vector.values), labels=[*labels, ""])
+    if labels is None or "" not in labels or meaning("") == "":
+        return vector
+    is_empty = vector.values == labels.index("")
+    return vector._replace(missing=is_empty if missing is None else is_empty | missing)
 
 
 def rows_where(expression: Expression, columns: Columns) -> Array:

@@ -21,7 +21,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import kind_of, not_awaited_error, wrong_kind_error
 from streamweave_lab.graph.facts import ANY_FIELD, Read
 from streamweave_lab.graph.fields.picking import is_named, live_picker
-from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound_function
+from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_function
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Node
 
@@ -61,8 +61,8 @@ class FunctionNode(Node, TakesSettings):
         """Return what the function reads, for the node's facts. A configuration may tell it to read any field."""
         return (Read(self._logic, use),) if self.config_type is None else (Read(self._f, use), ANY_FIELD)
 
-    def _bind_settings(self, values: Values) -> None:
-        self._set_logic(bound_function(self._logic, values))
+    def _bind_expressions(self, bind: Bind) -> None:
+        self._set_logic(bound_function(self._logic, bind))
 
     def _check_config(self, config: Config | None) -> None:
         """Raise ConfigError if the function takes a configuration, and this one is not of its class."""

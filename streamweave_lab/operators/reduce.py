@@ -29,7 +29,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import function_name
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, expression_of, may_be_mistaken_text, picker
-from streamweave_lab.graph.fields.settings import Values
+from streamweave_lab.graph.fields.settings import Bind
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
@@ -171,9 +171,9 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         f = self._f
         return lambda value, item: f(value, item, config)
 
-    def _bind_settings(self, values: Values) -> None:
-        assert self._fold is not None  # noqa: S101 - only folds have settings
-        self._fold = bound_fold(self._fold, values)
+    def _bind_expressions(self, bind: Bind) -> None:
+        assert self._fold is not None  # noqa: S101 - only folds have expressions
+        self._fold = bound_fold(self._fold, bind)
         self._set_logic(self._fold.step)
         if maker := getattr(self, "_row_maker", None):  # missing until a run has called `opened`
             maker.read_with(self._fold)

@@ -16,7 +16,7 @@ from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import is_named, predicate_of
-from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound_function
+from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_function
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import In, Inlet, Out, T, named_outputs
@@ -80,8 +80,8 @@ class Route(Node, Inlet[T], TakesSettings, Generic[T]):
         """The predicates, in the order in which they are called."""
         return tuple(self._predicates.values())
 
-    def _bind_settings(self, values: Values) -> None:
-        self._predicates = {port: bound_function(predicate, values) for port, predicate in self._predicates.items()}
+    def _bind_expressions(self, bind: Bind) -> None:
+        self._predicates = {port: bound_function(predicate, bind) for port, predicate in self._predicates.items()}
 
     def _head(self) -> In[Any]:
         """Return the port to which `a >> route` connects."""
@@ -198,10 +198,10 @@ class Iterate(Step[T, T], FunctionNode):
             reads=(Read(self._logic), Read(self._until)), multiplies=False, depends_on_order=False, lineage="item"
         )
 
-    def _bind_settings(self, values: Values) -> None:
-        super()._bind_settings(values)
+    def _bind_expressions(self, bind: Bind) -> None:
+        super()._bind_expressions(bind)
         if self._until is not None:
-            self._until = bound_function(self._until, values)
+            self._until = bound_function(self._until, bind)
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Repeat the function for each item."""

@@ -13,6 +13,7 @@ The *graph* is the pipeline that gets the items. It "needs values" in a column i
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 from datetime import date, datetime
 from difflib import get_close_matches
 from functools import cache
@@ -43,17 +44,20 @@ from streamweave_lab.connectors.formats.guessing import (
 )
 from streamweave_lab.connectors.formats.headers import simplified
 from streamweave_lab.connectors.formats.record_types import Field, builder, fields_of, is_model
+from streamweave_lab.connectors.formats.shared_types import TypeWatch, merges_texts
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.graph.fields.uses import NO_USES, FieldUses, Use
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Collection, Mapping, Sequence
 
 __all__ = ["RowTypes", "Spelling"]
 
 _ANNOTATION_BY_KIND = {name: kind | None for name, kind in KINDS.items() if kind is not str}
 """The annotation of a guessed column. Any of its cells may be missing."""
 _NAMES_SHOWN = 50
+_NAME_THE_TYPES = "give the source types= to decide it, such as types={{{name!r}: float}} or types={{{name!r}: str}}"
+_AS_NUMBERS = NEEDS_VALUES | Use.JOINED
 _CONFLICTING_MARKS = ""
 """Stands for the decimal mark where some values prove the one and some the other."""
 
@@ -97,12 +101,11 @@ class RowTypes:
         _check_given(self._given_types, self._names)
         self._uses = uses
         self._guesses_by_use = types is None
-        self._text_only: set[str] = set()
+        self._text_only = self._text_only_under(uses)
         """The columns that stay text because the graph needs no values in them."""
+        self.watch = TypeWatch(uses, self._other_files.findings, spelling.absent, _NAME_THE_TYPES)
+        self._index_by_name = {name: index for index, name in enumerate(names)}
         if self._guesses_by_use:
-            self._text_only = {name for name in self._names if not uses.needs_values(name)}
-            # Of two columns that the graph compares or adds, both must be text if one is.
-            self._text_only |= {name for pair in uses.pairs if self._text_only.intersection(pair) for name in pair}
             self._types = None if self._text_only.issuperset(self._names) else "guess"
         self._fields: list[tuple[int, Field]]
         """The fields of an item, each with the index of its column."""
@@ -124,6 +127,13 @@ class RowTypes:
     def has_values(self) -> bool:
         """Whether some column may be more than text."""
         return self._types is not None
+
+    def _text_only_under(self, uses: FieldUses) -> set[str]:
+        if not self._guesses_by_use:
+            return set()
+        names = {name for name in self._names if not uses.needs_values(name)}
+        # Of two columns that the graph compares or adds, both must be text if one is.
+        return names | {name for pair in uses.pairs if names.intersection(pair) for name in pair}
 
     def _match_fields(self, types: type) -> list[tuple[int, Field]]:
         """Return the fields of the class that have a column, each with its index. Case and punctuation are ignored."""
@@ -170,6 +180,7 @@ class RowTypes:
             return
         if self._types is None:
             self._learned = [[UNREAD, None, None]] * len(self._fields)
+            self._set_watch(rows)
             return
         cells = [[] if field.name in self._text_only else self._cells(rows, index) for index, field in self._fields]
         absent = self._spelling.absent  # the texts that stand for a missing value, such as "NA"
@@ -184,35 +195,37 @@ class RowTypes:
         marks = self._decimal_marks([texts if each in (*NUMBERS, BY_CELL) else None for each, texts in pairs])
         orders = self._date_orders([texts if each in (date, datetime, BY_CELL) else None for each, texts in pairs])
         learned = zip(self._fields, kinds, marks, orders, strict=True)
-        self.restore({index: [kind, mark, day_first] for (index, _), kind, mark, day_first in learned})
+        self.restore({index: [kind, mark, day_first] for (index, _), kind, mark, day_first in learned}, rows)
 
     def _guessed_kinds(self, columns: list[list[str]]) -> list[str]:
         """Return the kind of each column, given the cells of each."""
         fixed = dict.fromkeys(self._text_only, UNREAD)
         fixed |= {name: bare(annotation)[0].__name__ for name, annotation in self._given_types.items()}
         cells = dict(zip(self._names, columns, strict=True))
-        guessed = {
-            name: self._guessed_kind(name, cells[name], self._uses.of(name)) for name in cells if name not in fixed
-        }
+        guessed = {name: self._guessed_kind(name, cells[name], self._uses) for name in cells if name not in fixed}
         # If the graph adds or compares two columns and one has texts, the other is used as text too: "A" + "07".
         for pair in self._uses.pairs:
             if any(guessed.get(name) in ("str", "") and any(cells[name]) for name in pair):
                 for name in pair:
                     if name in guessed:
+                        as_text = replace(self._uses, by_name={name: Use.TEXT})
                         guessed[name] = (
-                            "str" if self._guesses_by_use else self._guessed_kind(name, cells[name], Use.TEXT)
+                            "str" if self._guesses_by_use else self._guessed_kind(name, cells[name], as_text)
                         )
         in_all_files = self._other_files.kinds(guessed) if guessed else {}
         kinds = in_all_files | fixed
         return [kinds[name] or BY_CELL for name in self._names]
 
-    def _guessed_kind(self, name: str, cells: list[str], use: Use) -> str:
+    def _guessed_kind(self, name: str, cells: list[str], uses: FieldUses) -> str:
         """Return the kind of one column; "" if it has no values. It may ignore a few stray texts, such as "#DIV/0!"."""
         absent = self._spelling.absent
         texts = {cell.strip() for cell in set(cells)} - absent
+        use = uses.of(name)
         kind = guess_kind(texts, self._spelling, use)
+        if kind == "float" and not (use & _AS_NUMBERS or uses.may_calculate) and merges_texts(cells, {}):
+            return "str"
         # A row with a stray text is refused, which must not happen because of a column that no node reads.
-        may_be_read = use or self._uses.shows_all  # `shows_all`: whole rows reach a function or a sink
+        may_be_read = use or uses.shows_all  # `shows_all`: whole rows reach a function or a sink
         if kind != "str" or not may_be_read:
             return kind
         counts = Counter(map(str.strip, cells))
@@ -224,8 +237,8 @@ class RowTypes:
         # The graph could work with this column as text, so a word in it, such as "several", may be data. Words are
         # strays only if the strings in the user's functions (`function_texts`) include the column's name, and no word.
         words = words_among(texts, self._spelling)
-        function_reads_column = name in self._uses.function_texts
-        function_expects_word = bool(words & self._uses.function_texts)
+        function_reads_column = name in uses.function_texts
+        function_expects_word = bool(words & uses.function_texts)
         return kind if not words or (function_reads_column and not function_expects_word) else "str"
 
     def _cells(self, rows: Sequence[Sequence[str]], index: int) -> list[str]:
@@ -277,13 +290,37 @@ class RowTypes:
         """Return the findings of `learn`, by the index of the column."""
         return {str(index): each for (index, _), each in zip(self._fields, self._learned, strict=False)}
 
-    def restore(self, state: dict[Any, list[Any]] | None) -> None:
-        """Continue from a snapshot, also if the class has other fields now."""
+    def restore(self, state: dict[Any, list[Any]] | None, rows: Sequence[Sequence[str]] = ()) -> None:
+        """Continue from a snapshot, also if the class has other fields now. `rows` are the first ones, if known."""
         if not state:
             return
         known = {int(index): each for index, each in state.items()}
         self._learned = [known.get(index, ["str", None, None]) for index, _ in self._fields]
         self._columns = []
+        self._set_watch(rows)
+
+    def _set_watch(self, rows: Sequence[Sequence[str]]) -> None:
+        """Tell the watch which columns some node would get otherwise if the graph ended there."""
+        if isinstance(self._types, type):
+            return
+        whole = self._uses
+        kinds = {name: self._learned[index][0] for name, index in self._index_by_name.items()}
+        guessed = [name for name in kinds if name not in self._given_types]
+        for name in guessed:
+            if kinds[name] in ("float", BY_CELL) and not whole.of(name) & _AS_NUMBERS:
+                self.watch.expect_merging(name)
+        for view in whole.views:
+            text_only = self._text_only_under(view.uses)
+            for name in guessed if view.needs_all_rows else filter(view.sees, guessed):
+                is_text = kinds[name] in ("str", UNREAD)
+                would_be_text = name in text_only or is_text
+                if rows and name not in text_only and view.uses.bearing_on(name) != whole.bearing_on(name):
+                    cells = self._cells(rows, self._index_by_name[name])
+                    would_be_text = self._guessed_kind(name, cells, view.uses) == "str"
+                if would_be_text != is_text:
+                    self.watch.expect_other_kind(name, view)
+                elif is_text and self._guesses_by_use and view.uses.needs_missing(name) != whole.needs_missing(name):
+                    self.watch.expect_other_empty(name, view)
 
     @property
     def columns(self) -> list[Column]:
@@ -360,10 +397,14 @@ class RowTypes:
             self._assumes_point = False
             self._other_files.assume_point()
 
-    def convert(self, cells: Sequence[str]) -> Any:
-        """Return the item of one row. Raises: ValueError, which names the column and the value."""
+    def convert(self, cells: Sequence[str], only: Collection[str] = ()) -> Any:
+        """Return the item of one row. With `only`, the cells of all other columns are stand-ins.
+
+        Raises: ValueError, which names the column and the value.
+        """
         if self._assumes_point or not self._learned:
             self._before_first_row(cells)
+        self.watch.look({name: [cells[self._index_by_name[name]]] for name in only or self.watch.names})
         if self._passes_cells_unchanged:
             return dict(zip(self._names, map(str, cells), strict=False))
         fields = {}
@@ -373,6 +414,7 @@ class RowTypes:
             except ValueError as error:
                 # A missing value is no error if the field has a default.
                 if column.field.required or not isinstance(error, MissingError):
+                    self.watch.note_refusal(column.field.name)
                     raise ValueError(self._refusal_message(column, cells, error)) from None
         return self._types(**fields) if isinstance(self._types, type) else fields
 
@@ -395,6 +437,7 @@ class RowTypes:
         """Return the items of many rows, given as columns; None if some row needs `convert`."""
         if self._assumes_point or not self._learned:
             self._before_first_row([column[0] for column in columns])
+        self.watch.look({name: columns[self._index_by_name[name]] for name in self.watch.names})
         if self._passes_cells_unchanged:
             return self._build_items(columns[: self._width])
         try:

@@ -19,6 +19,8 @@ class Findings:
     def __init__(self, known: Mapping[str, Any] | None = None) -> None:
         self.known: dict[str, Any] = dict(known or {})
         """Small values that JSON can hold, by topic. Replace a value instead of changing it: threads share it."""
+        self.fractions: dict[str, dict[str, str]] = {}
+        """By column: the numbers that `merges_texts` has seen. Checkpoints do not save them."""
         self._pending_warnings: deque[tuple[str, str]] = deque()
         self._warned: set[tuple[str, object]] = set()
         """The event and the `about` of each warning so far."""
@@ -59,11 +61,12 @@ class Findings:
             "lacks": [name for name in first_names if name not in new],
             "adds": [name for name in names if name not in old],
         }
-        description = " and ".join(f"{verb} {_listed(columns)}" for verb, columns in changes.items() if columns)
+        description = " and ".join(f"{verb} {listed(columns)}" for verb, columns in changes.items() if columns)
         message = f"{path} has other columns than {first_path}: it {description}"
         self.warn("source.columns_changed", message, about=frozenset(new))
 
 
-def _listed(names: list[str]) -> str:
-    more = f" and {len(names) - _NAMES_SHOWN:,} more" if len(names) > _NAMES_SHOWN else ""
-    return ", ".join(map(repr, names[:_NAMES_SHOWN])) + more
+def listed(names: list[str], most: int = _NAMES_SHOWN) -> str:
+    """Return the first names of columns, for a message."""
+    more = f" and {len(names) - most:,} more" if len(names) > most else ""
+    return ", ".join(map(repr, names[:most])) + more

@@ -15,11 +15,14 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
 from functools import partial
+from itertools import product
 from typing import Any
 
 from streamweave_lab.connectors.formats import cell_values
 from streamweave_lab.connectors.formats.columns import Column, Spelling, bare
+from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.record_types import Field
+from streamweave_lab.connectors.formats.shared_types import TypeWatch
 from streamweave_lab.graph.fields.uses import FieldUses, Use
 
 KINDS: dict[str, Any] = {kind.__name__: kind for kind in (str, int, float, bool, date, datetime)}
@@ -160,22 +163,34 @@ class UndecidedColumn(Column):
             return str(cell)
 
 
-class UsedTexts:
-    """Converts those texts in dicts that the graph needs as values, for input without columns, such as logs."""
+def _lone_column(spelling: Spelling, use: Use) -> UndecidedColumn:
+    return UndecidedColumn(0, Field("", "", Any), spelling, "guess", on_comma=lambda: None, use=use)
 
-    def __init__(self, uses: FieldUses) -> None:
-        self._columns = {
-            name: UndecidedColumn(
-                index=0,
-                field=Field(name, name, Any),
-                spelling=Spelling(),
-                types="guess",
-                on_comma=lambda: None,
-                use=use,
-            )
-            for name, use in uses.by_name.items()
-            if uses.needs_values(name)
-        }
+
+_UNPROVEN = _lone_column(Spelling(prefer_point=False), Use.CALCULATED)
+
+
+def clear_value(cell: str | None) -> Any:
+    """Return the number or time that a cell shows in every locale, or None for a missing one; else the cell itself."""
+    try:
+        return _UNPROVEN.read(cell or "")
+    except ValueError:
+        return cell
+
+
+class UsedTexts:
+    """Converts those texts in dicts that the graph needs as values, for input without columns, such as logs.
+
+    `findings` gets the warning if a node gets a value that only another one needs, and `remedy` ends that warning.
+    """
+
+    def __init__(self, uses: FieldUses, findings: Findings, remedy: str) -> None:
+        needed = filter(uses.needs_values, uses.by_name)
+        self._columns = {name: _lone_column(Spelling(), uses.of(name)) for name in needed}
+        self._watch = TypeWatch(uses, findings, cell_values.MISSING, remedy)
+        for name, view in product(self._columns, uses.views):
+            if name not in view.uses.by_name or not view.uses.needs_values(name):
+                self._watch.expect_other_kind(name, view)
 
     def convert(self, item: dict[str, Any]) -> dict[str, Any]:
         """Change a dict in place, and return it. Raises: ValueError, which names the field and the text."""
@@ -186,4 +201,6 @@ class UsedTexts:
                         item[name] = column.read(text)
                     except ValueError as error:
                         raise ValueError(f"field {name!r}: {text[:80]!r} {error}") from None
+                    if self._watch.names and type(item[name]) is not str:
+                        self._watch.look({name: [text]})
         return item

@@ -34,31 +34,31 @@ class TableFindings:
     """
 
     def __init__(self, findings: Findings, path: str, style: str = "") -> None:
-        self._findings = findings
+        self.findings = findings
         self._path = path
         self.style = style
 
     def _add_facts(self, topic: str, key: str, own: Collection[str] = ()) -> set[str]:
         """Add `own` to the set `known[topic][key]`, and return the whole set. Without `own`, this only reads."""
-        facts = self._findings.known.get(topic, {})
+        facts = self.findings.known.get(topic, {})
         pooled = {*facts.get(key, ()), *own}
         if len(pooled) > len(facts.get(key, ())):
-            self._findings.known[topic] = facts | {key: sorted(pooled)}
+            self.findings.known[topic] = facts | {key: sorted(pooled)}
         return pooled
 
     @property
     def header(self) -> Sequence[str]:
         """The names in the first header of several columns that was read."""
-        names: Sequence[str] = self._findings.known.get("header", ())
+        names: Sequence[str] = self.findings.known.get("header", ())
         return names
 
     def note_header(self, header: Header, rows: Sequence[Sequence[str]]) -> None:
         """Warn if the columns have changed, or if those that `columns=` names by position have changed places."""
-        self._findings.note_columns(self._path, header.names)
+        self.findings.note_columns(self._path, header.names)
         if header.present and len(header.names) > 1:  # a single name may be the title of a report without rows
             in_this_file = list(map(str, rows[header.start - 1]))  # the header row; `start` is the first row of data
-            in_first_file = self._findings.known.setdefault("header", in_this_file)
-            first_path, first_names = self._findings.known["columns"]  # `note_columns` has set this
+            in_first_file = self.findings.known.setdefault("header", in_this_file)
+            first_path, first_names = self.findings.known["columns"]  # `note_columns` has set this
             is_reordered = in_this_file != in_first_file and sorted(in_this_file) == sorted(in_first_file)
             # `header.names` are the names in use. If they are not the file's own, `columns=` has replaced them.
             are_names_replaced = header.names == first_names and header.names != in_this_file
@@ -67,11 +67,11 @@ class TableFindings:
                     f"{self._path} has its columns in another order than {first_path}, but "
                     f"columns= names them by position; leave columns= out to use the names of each file"
                 )
-                self._findings.warn("source.columns_changed", text, about=tuple(in_this_file))
+                self.findings.warn("source.columns_changed", text, about=tuple(in_this_file))
 
     def doubt_header(self, doubt: str) -> None:
         """Warn that the first row is taken for the header. `doubt` says which other row may be it."""
-        self._findings.warn("source.header_unclear", f"{self._path} is read from its first row, but {doubt}", about="")
+        self.findings.warn("source.header_unclear", f"{self._path} is read from its first row, but {doubt}", about="")
 
     def leaves_out_units(self, given: bool | None, rows: Sequence[Row], place: str) -> bool:
         """Return whether the first of these rows has units, such as "kg", and so is left out.
@@ -99,7 +99,7 @@ class TableFindings:
                 f"{self._path}, {place} is read as data, but may have totals; "
                 f"give totals_row=True to leave it out, or totals_row=False if it is data"
             )
-            self._findings.warn("source.row_unclear", text, about="totals")
+            self.findings.warn("source.row_unclear", text, about="totals")
         return verdict == "totals"
 
     def _warn_of_left_out_row(self, what: str, place: str) -> None:
@@ -107,7 +107,7 @@ class TableFindings:
             f"{self._path}, {place} is left out, because it has {what}, and so is such a row in any other file; "
             f"give {what}_row=True to confirm that, or {what}_row=False if it is data"
         )
-        self._findings.warn("source.row_left_out", text, about=what)
+        self.findings.warn("source.row_left_out", text, about=what)
 
     def decimal_marks(self, own: Collection[str]) -> set[str]:
         """Add this file's decimal marks, and return all that the files of this style prove."""
@@ -117,13 +117,13 @@ class TableFindings:
                 f"{self._path} has a decimal comma, but numbers such as 1.250 have been read with a decimal point "
                 f"before; if they were thousands, run again with decimal=','"
             )
-            self._findings.warn("source.decimal_changed", text, about=self.style)
+            self.findings.warn("source.decimal_changed", text, about=self.style)
         return self._add_facts("decimal marks", self.style, own)
 
     @property
     def has_decimal_comma(self) -> bool:
         """Whether a file of any style proves a decimal comma."""
-        return any("," in marks for marks in self._findings.known.get("decimal marks", {}).values())
+        return any("," in marks for marks in self.findings.known.get("decimal marks", {}).values())
 
     def assume_point(self) -> None:
         """Note that a number such as 1.250 is read with a decimal point, although nothing proves it."""
@@ -139,7 +139,7 @@ class TableFindings:
 
         "" stands for a column without values.
         """
-        known = dict(self._findings.known.get("kinds", {}))
+        known = dict(self.findings.known.get("kinds", {}))
         kinds: dict[str, str] = {}
         for name, kind in own.items():
             before = known.get(name) or kind
@@ -152,14 +152,14 @@ class TableFindings:
                     f"the column {name!r} was guessed to be {before}, but is read as {kinds[name]} from now on because "
                     f"of its values in {self._path}; give missing= or a class as types= to decide it"
                 )
-                self._findings.warn("source.type_changed", text, about=name)
+                self.findings.warn("source.type_changed", text, about=name)
             if kinds[name] and (name in known or len(known) < _MAX_COLUMNS):
                 known[name] = kinds[name]
-        self._findings.known["kinds"] = known
+        self.findings.known["kinds"] = known
         return kinds
 
     def note_defaults(self, types: type, names: Collection[str]) -> None:
         """Warn if a field of the class `types` gets its default, although one of the columns `names` may be meant."""
         if has_defaults(types):
             with suppress(TypeError):  # the class has a field that only a table can fill
-                TypedRows(types, added={}).note_defaults(self._findings, self._path, names)
+                TypedRows(types, added={}).note_defaults(self.findings, self._path, names)

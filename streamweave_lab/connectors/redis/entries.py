@@ -26,6 +26,7 @@ from streamweave_lab.connector_base.json_values import to_json_line, to_jsonable
 from streamweave_lab.connector_base.row_fields import row_fields
 from streamweave_lab.connectors.formats.column_types import RowTypes
 from streamweave_lab.connectors.formats.columns import Spelling
+from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.guessing import BY_CELL, UsedTexts
 from streamweave_lab.connectors.formats.json_rows import ERRORS
 from streamweave_lab.connectors.formats.record_types import fields_of
@@ -105,11 +106,15 @@ class EntryValues:
 
     `types` is None (texts stay texts), "guess", or a class for the items. `given` has types for single fields, by name.
     `uses` says which fields later nodes calculate with; without `types`, only those texts are converted.
+    `findings` gets the warnings about that.
     """
 
-    def __init__(self, types: Any, given: Mapping[str, Any], uses: FieldUses = NO_USES) -> None:
+    def __init__(
+        self, types: Any, given: Mapping[str, Any], uses: FieldUses = NO_USES, findings: Findings | None = None
+    ) -> None:
         converts_used_texts = types is None and any(map(uses.needs_values, uses.by_name))
-        self._used_texts = UsedTexts(uses) if converts_used_texts else None
+        remedy = "give the source types= to decide it"
+        self._used_texts = UsedTexts(uses, findings or Findings(), remedy) if converts_used_texts else None
         self._converter_for = lru_cache(_REMEMBERED_LAYOUTS)(partial(_LayoutConverter, types=types, given=given))
 
     def convert(self, entries: Sequence[Fields]) -> list[Any]:

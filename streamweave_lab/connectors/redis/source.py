@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from math import floor
 from typing import Any, Literal
@@ -21,6 +22,7 @@ from typing_extensions import TypeVar
 from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connector_base.splits.reader import SplitReader
+from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.guessing import given_types_problem
 from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.message import Origin
@@ -58,6 +60,7 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
 
     _server_type = RedisServer  # the base class turns an address into this
     _can_be_bounded = True  # tells the base class that follow=False makes it end
+    _findings = Findings()  # it stays empty; each reader gets its own
 
     def __init__(
         self,
@@ -132,11 +135,15 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
         """Return a reader with a connection of its own."""
         from streamweave_lab.connectors.redis.reader import StreamReader  # it needs the extra
 
-        # `_uses` says what later nodes do with each field. A field that they only compare, as for a maximum, stays
-        # text, because a checkpoint may already hold such a maximum as text.
-        converted_uses = {name: use for name, use in self._uses.by_name.items() if use & (Use.CALCULATED | Use.TRUTH)}
-        uses = FieldUses(converted_uses if self._types_by_use else {})
-        return StreamReader(self, EntryValues(self.types, self._given, uses))
+        uses = self._uses.changed(_calculations) if self._types_by_use else FieldUses()
+        self._findings = Findings()
+        return StreamReader(self, EntryValues(self.types, self._given, uses, self._findings))
+
+    def _report(self) -> None:
+        """After each read, also report the warnings about types."""
+        super()._report()
+        for event, message in self._findings.take_warnings():
+            self.tell(event, message, "warning")
 
     def _keeps_text(self, name: str) -> bool | None:
         """Return whether a field stays text whatever it holds; None if that depends on how later nodes use it."""
@@ -213,3 +220,9 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
         except ValueError as error:
             return self._refused(as_dict(fields), ValueError(f"the message of {origin}: {error}"), origin)
         return self._items([payload], lambda _: origin)[0]
+
+
+def _calculations(uses: FieldUses) -> FieldUses:
+    """Leave out the fields that are only compared, because a checkpoint may already hold their maximum as text."""
+    by_name = {name: use for name, use in uses.by_name.items() if use & (Use.CALCULATED | Use.TRUTH)}
+    return replace(uses, by_name=by_name, is_table=False)

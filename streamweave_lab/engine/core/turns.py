@@ -49,7 +49,7 @@ from streamweave_lab.engine.core.runners.base import NodeFailed
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.snapshots.code_marks import code_at_the_start
-from streamweave_lab.graph.fields.uses import tell_of_uses
+from streamweave_lab.graph.fields.tracing import tell_of_uses
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source

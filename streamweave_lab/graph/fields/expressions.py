@@ -118,6 +118,8 @@ class Expression:
     """A calculation with the fields of an item. `sw.col` begins one, and calling it with an item gives its value."""
 
     __array_ufunc__ = None  # so that a NumPy number on the left leaves the operator to this class
+    _meaning: Function | None = None
+    """Of a field that is a cell of a CSV file: gives the value for a text or None. See `cells.py`."""
 
     def __init__(self, symbol: str, *operands: Any) -> None:
         self.symbol, self.operands = symbol, operands

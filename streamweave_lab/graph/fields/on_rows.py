@@ -60,7 +60,7 @@ def function_of(expression: Expression, *, settle: bool = True) -> Function:
     """
     symbol, operands = expression.symbol, expression.operands
     if symbol == "field":
-        return field_reader(operands[0], settle=settle)
+        return _field(expression, settle=settle)
     if symbol == "value":
         constant = disambiguate_time(operands[0]) if settle else operands[0]
         return lambda _item: constant
@@ -89,6 +89,13 @@ def function_of(expression: Expression, *, settle: bool = True) -> Function:
         return lambda item: None if (value := read(item)) is None else part(value)
     apply = of_one_value(expression)
     return lambda item: None if (value := read(item)) is None else apply(value)
+
+
+def _field(expression: Expression, *, settle: bool) -> Function:
+    read, meaning = field_reader(expression.operands[0], settle=settle), expression._meaning
+    if meaning is None:
+        return read
+    return lambda item: meaning(value) if (value := read(item)) is None or type(value) is str else value
 
 
 def condition_of(expression: Expression) -> Function:

@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 Values = Mapping[str, Any]
 """The values of settings, by dotted name."""
+Bind = Callable[[Expression], Expression]
+"""Returns the expression that a running node calculates in the place of one that it has."""
 
 
 def setting(
@@ -74,8 +76,11 @@ def setting(
 class TakesSettings:
     """A base of built-in nodes whose expressions, the `reads` of their facts, may have settings."""
 
-    def _bind_settings(self, values: Values) -> None:
-        """Use these values from the next item on. Set new attributes: the drawn node shares the old ones."""
+    _with_cells: Bind | None = None
+    """The engine sets this on a running copy that reads the cells of a CSV file; see `cells.py`."""
+
+    def _bind_expressions(self, bind: Bind) -> None:
+        """Use the bound expressions from the next item on. Set new attributes: the drawn node shares the old ones."""
         raise NotImplementedError
 
 
@@ -106,7 +111,8 @@ def give_settings(node: Any, config: Config | None) -> None:
         return
     if problems := tuple(problems_with(node, values)):
         raise ConfigError(node.name, problems)
-    node._bind_settings(values)
+    with_cells = node._with_cells or (lambda expression: expression)
+    node._bind_expressions(lambda expression: with_cells(bound(expression, values)))
 
 
 def defaults_of(declarations: Iterable[Declaration]) -> dict[str, Any]:
@@ -154,13 +160,11 @@ def bound(expression: Expression, values: Values) -> Expression:
     return with_values if expression.fields else _calculated(expression, with_values, values)
 
 
-def bound_function(f: Callable[..., Any], values: Values) -> Callable[..., Any]:
-    """Return the function of an expression with these values for its settings; any other function as it is."""
-    expression = expression_of(f)
-    if expression is None or not expression._settings:
+def bound_function(f: Callable[..., Any], bind: Bind) -> Callable[..., Any]:
+    """Return the function of the bound expression for that of an expression; any other function as it is."""
+    if (expression := expression_of(f)) is None:
         return f
-    with_values = bound(expression, values)
-    return with_values._condition if vars(f).get("is_condition") else with_values.function
+    return bind(expression)._condition if vars(f).get("is_condition") else bind(expression).function
 
 
 _NO_FIELD = object()

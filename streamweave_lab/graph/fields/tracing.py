@@ -4,12 +4,11 @@ A source of texts, such as a CSV file without types, needs this to decide which 
 calls `field_uses` when it is built. The result has a set of `Use` flags for each field, such as CALCULATED or TEXT.
 
 From each source the edges are followed downstream. The facts of each node name its *readers*: `sw.col` expressions
-(trees with a `symbol` and `operands`), and functions of the user's. Of a function, only the string constants are known,
-as a guess at the fields that it reads.
+(trees with a `symbol` and `operands`), and functions of the user's. Each node also gets a `View`: the uses as they
+would be if the graph ended there.
 
-The `operands` of an expression are other expressions, with these exceptions: "field" has the name, "value" has the
-constant, and "is_in" and "cast" have the choices or the type's name as their second operand. `expression_of(reader)`
-returns the expression behind a reader, or None for a function of the user's.
+Programs rely on it that a column which is only ordered or tested stays text if a function's code has its name. So the
+string constants of functions are collected. The views show where that makes a difference, and the source warns then.
 """
 
 from __future__ import annotations
@@ -17,21 +16,22 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
-from datetime import date
+from dataclasses import replace
 from itertools import islice
 from types import FunctionType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.errors import ConfigError, NoSuchFieldError
 from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.facts import Facts, facts_of
+from streamweave_lab.graph.fields.cells import Cells
 from streamweave_lab.graph.fields.expressions import Expression
-from streamweave_lab.graph.fields.on_rows import ARITHMETIC, COMPARISONS
+from streamweave_lab.graph.fields.on_rows import COMPARISONS
+from streamweave_lab.graph.fields.operand_uses import use_of_operands
 from streamweave_lab.graph.fields.picking import expression_of, names_of
-from streamweave_lab.graph.fields.settings import Values, bound
+from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound, settings_of
 from streamweave_lab.graph.fields.times import named_time_of
-from streamweave_lab.graph.fields.uses import FieldUses, GivesTexts, Use
-from streamweave_lab.graph.items.event_time import from_iso
+from streamweave_lab.graph.fields.uses import NO_USES, CellOrigin, FieldUses, GivesTexts, Use, View, merged
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import STOP, edges_after
 
@@ -41,23 +41,19 @@ if TYPE_CHECKING:
 
 _MAX_SEARCHED = 1000
 """How many entries of a container are examined at most. A larger one holds data."""
-_USE_IN_CAST = {
-    "str": Use.TEXT,
-    "Decimal": Use.TEXT,  # a float would lose digits
-    "bool": Use.TRUTH,
-    "int": Use.CALCULATED,
-    "float": Use.CALCULATED,
-}
 
-_Route = tuple[str, ...] | None
-"""The names of the nodes that have made new rows of an item, and so may have renamed or added fields.
 
-It is None once another node may have changed the item, so that names no longer lead back to the source.
-"""
+class _Route(NamedTuple):
+    """What has happened to an item on its way from the source."""
+
+    reshaped_by: tuple[str, ...] = ()
+    """The nodes that have made new rows of it, and so may have renamed or added fields."""
+    changed_by: str = ""
+    """The first node that may have changed it in any way, so that names need not lead back to the source."""
 
 
 def field_uses(nodes: Collection[Node], edges: Sequence[Edge], settings: Values) -> dict[str, FieldUses]:
-    """Return the uses for each source of texts, by its name. The edges must have no cycle.
+    """Return the uses for each source of texts, by its name. `nodes` come after those that send to them.
 
     `settings` has the values that each `sw.setting` stands for, as far as they are known.
     """
@@ -71,8 +67,20 @@ def field_uses(nodes: Collection[Node], edges: Sequence[Edge], settings: Values)
     for trace in traces:
         for slot, name in trace.join_keys:
             if any(other is not trace and other_slot == slot for other, other_slot in typed_keys):
-                trace.by_name[name] |= Use.JOINED
+                trace.note(slot[0], FieldUses({name: Use.JOINED}))
     return {trace.source.name: trace.uses() for trace in traces if isinstance(trace.source, GivesTexts)}
+
+
+def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses]) -> None:
+    """Tell the running copies of nodes which columns to convert, and which fields of their expressions are cells."""
+    for node in nodes:
+        if isinstance(node, GivesTexts):
+            node._uses = uses.get(node.name, NO_USES)
+        origins = {name: origin for each in uses.values() for name, origin in each.cells.get(node.name, {}).items()}
+        if origins and isinstance(node, TakesSettings):
+            node._with_cells = Cells(origins).bound
+            if not settings_of(node):  # otherwise this happens with each configuration
+                node._bind_expressions(node._with_cells)
 
 
 class _Trace:
@@ -84,35 +92,54 @@ class _Trace:
         self._facts = facts
         self.source = source
         self._settings = settings
-        self.by_name: dict[str, Use] = defaultdict(lambda: Use.NONE)
         self.join_keys: list[tuple[tuple[str, int], str]] = []
         """The fields that are keys of joins, as (slot, field). A slot is the name of a join and an index in its key."""
-        self._pairs: list[tuple[str, str]] = []
-        """Fields that are compared with each other or added up, so that they need the same type."""
-        self._in_functions: set[str] = set()
-        """The string constants in the user's functions."""
-        self._has_unknown_code = False
-        """Whether the items reach code of the user's that may read any field."""
-        self._is_table = False
-        """Whether the items reach a node that makes new rows. All columns are then converted by default."""
-        self._shows_all = False
-        """Whether whole rows reach a function or a sink."""
+        self._notes: dict[str, list[FieldUses]] = defaultdict(list)
+        """By node: what it does with the fields."""
+        self._senders: dict[str, list[str]] = defaultdict(list)
+        self._all_senders = {edge.source.node.name for edge in edges}
+        self._steps_follow = {edge.source.node.name for edge in edges if edge.target.node.name in self._all_senders}
+        self._reads: list[tuple[str, Expression, Use, _Route]] = []
+        """Each expression that gets the items, with its node, the use of its value, and the way there."""
         if source.time is not None and named_time_of(source.time) is None:  # time= is a function of the user's
-            for name in _texts_in(source.time) or ():
-                self.by_name[name] |= Use.TEXT  # it parses these fields itself
-            self._note_function(source.time)
-            self._shows_all = True
-        senders = {edge.source.node.name for edge in edges}
-        for edge, route in edges_after(edges, source.name, (), self._route_on):
-            self._visit(edge.target, route, has_receivers=edge.target.node.name in senders)
+            parsed = dict.fromkeys(_texts_in(source.time) or (), Use.TEXT)  # it parses these fields itself
+            self.note(source.name, replace(_uses_of_function(source.time), by_name=parsed, shows_all=True))
+        for edge, route in edges_after(edges, source.name, _Route(), self._route_on):
+            self._senders[edge.target.node.name].append(edge.source.node.name)
+            self._visit(edge.target, route)
+
+    def note(self, node: str, uses: FieldUses) -> None:
+        """Add to what a node does with the fields."""
+        self._notes[node].append(uses)
 
     def uses(self) -> FieldUses:
         """Return the findings."""
-        by_name = dict(self.by_name)
-        for name in by_name:
-            if self._has_unknown_code or name in self._in_functions:
-                by_name[name] |= Use.IN_FUNCTION
-        return FieldUses(by_name, tuple(self._pairs), self._is_table, self._shows_all, frozenset(self._in_functions))
+        views: dict[str, View] = {}
+        for node, facts in self._facts.items():
+            if node in self._senders or node == self.source.name:
+                own = merged(self._notes[node])
+                so_far = merged([own, *(views[sender].uses for sender in self._senders.get(node, ()))])
+                needs_all_rows = node in self._senders and (facts.depends_on_order or not facts.passes_fields)
+                views[node] = View(node, own, so_far, needs_all_rows)
+        whole = merged([view.own for view in views.values()])
+        return replace(whole, views=tuple(views.values()), cells=self._cells(whole))
+
+    def _cells(self, whole: FieldUses) -> dict[str, dict[str, CellOrigin]]:
+        """Return by node the fields of its expressions that are cells of the source."""
+        cells: dict[str, dict[str, CellOrigin]] = defaultdict(dict)
+        source: Any = self.source
+        for node, expression, use, route in self._reads:
+            aggregated = names_of(expression) if Use.SKIPS_MISSING in use else None
+            for name in expression.fields:
+                column = self._name_at_source(name, route)
+                if column is None or (origin := cells[node].get(name) or source._cell_origin(column, whole)) is None:
+                    continue
+                if name in (aggregated or ()):
+                    origin = origin._replace(aggregated=origin.aggregated | use)
+                if name in self._facts[node].adds:  # the node may have made the empty text itself
+                    origin = origin._replace(has_empty_texts=False)
+                cells[node][name] = origin._replace(changed_by=origin.changed_by or route.changed_by)
+        return dict(cells)
 
     def may_have_values(self, name: str) -> bool:
         """Return whether a field may hold something other than text, such as numbers or dates."""
@@ -124,7 +151,7 @@ class _Trace:
     def _route_on(self, edge: Edge, route: _Route) -> Any:
         """Return the route of the items on an edge, given that at its sender; STOP if no cell of the source is in them.
 
-        The walk goes on when the route has become None, because a function there may still get the source's cells.
+        The walk goes on behind a node that may change items, because they may still have the source's cells.
         """
         sender, port = edge.source.node.name, edge.source.name
         facts = self._facts[sender]
@@ -134,114 +161,69 @@ class _Trace:
             return route
         if _sends_only_named(facts):
             return STOP
-        return (*route, sender) if facts.sends == "rows" and route is not None else None
+        if facts.sends == "rows":
+            return route._replace(reshaped_by=(*route.reshaped_by, sender))
+        return route._replace(changed_by=route.changed_by or sender)
 
-    def _visit(self, port: In[Any], route: _Route, *, has_receivers: bool) -> None:
+    def _visit(self, port: In[Any], route: _Route) -> None:
         """Note what a node reads from the items of one input port."""
-        facts = self._facts[port.node.name]
-        for function in facts.functions:
-            self._note_function(function)
-        if route is None:
-            return
-        self._is_table |= facts.sends == "rows"
-        rows_travel_on = facts.passes_fields and has_receivers
-        if facts.functions or not (_sends_only_named(facts) or rows_travel_on):  # whole rows are seen, as in a sink
-            self._shows_all |= all(self._facts[name].picks is None for name in route)
+        node = port.node.name
+        facts = self._facts[node]
+        self._notes[node] += map(_uses_of_function, facts.functions)
+        if not route.changed_by:
+            self.note(node, self._uses_of_rows(node, route))
         for reader, use, read_port in facts.reads:
-            if read_port in (None, port.name) and (expression := expression_of(reader)) is not None:
-                if facts.matches_keys and use is Use.KEY:
-                    names = enumerate(self._name_at_source(name, route) for name in names_of(reader) or ())
-                    self.join_keys += [((port.node.name, index), name) for index, name in names if name is not None]
-                with suppress(ConfigError):  # a start refuses such values
-                    expression = bound(expression, self._settings)
-                self._note_expression(expression, use, route)
+            if read_port not in (None, port.name) or (expression := expression_of(reader)) is None:
+                continue
+            if use is not Use.KEY:  # a key stays as the row has it, because stored state has it so
+                self._reads.append((node, expression, use, route))
+            if route.changed_by:
+                continue
+            if facts.matches_keys and use is Use.KEY:
+                names = enumerate(self._name_at_source(name, route) for name in names_of(reader) or ())
+                self.join_keys += [((node, index), name) for index, name in names if name is not None]
+            with suppress(ConfigError):  # a start refuses such values
+                expression = bound(expression, self._settings)
+            self._note_expression(node, expression, use, route)
 
-    def _name_at_source(self, name: str | None, route: Sequence[str]) -> str | None:
+    def _uses_of_rows(self, node: str, route: _Route) -> FieldUses:
+        """Return what a node does with whole rows."""
+        facts = self._facts[node]
+        rows_travel_on = facts.passes_fields and node in self._all_senders
+        gets_rows = bool(facts.functions) or not (_sends_only_named(facts) or rows_travel_on)  # as a sink does
+        shows_all = gets_rows and all(self._facts[name].picks is None for name in route.reshaped_by)
+        return FieldUses(
+            is_table=facts.sends == "rows",
+            shows_all=shows_all,
+            sees_cells=gets_rows and facts.keeps != "count",
+            may_calculate=not facts.passes_fields and node in self._steps_follow,
+        )
+
+    def _name_at_source(self, name: str | None, route: _Route) -> str | None:
         """Return what the source calls a field that has come along this route; None if a node has made the field."""
-        for node in reversed(route):
+        for node in reversed(route.reshaped_by):
             name = None if name is None else self._facts[node].name_before(name)
         return name
 
-    def _note_function(self, function: object) -> None:
-        """Note which fields a function of the user's may read."""
-        texts = _texts_in(function)
-        self._in_functions |= texts or set()
-        self._has_unknown_code |= texts is None
-
-    def _note_expression(self, expression: Expression, use: Use, route: Sequence[str]) -> None:
+    def _note_expression(self, node: str, expression: Expression, use: Use, route: _Route) -> None:
         """Note the fields of an expression whose own value is used in this way."""
         if expression.symbol == "field":
             if (name := self._name_at_source(expression.operands[0], route)) is not None:
-                self.by_name[name] |= use
+                self.note(node, FieldUses({name: use}))
             return
         parts = [each for each in expression.operands if isinstance(each, Expression)]
         has_two_fields = [each.symbol for each in parts] == ["field", "field"]
         if has_two_fields and expression.symbol in (*COMPARISONS, "+", "fill_null"):
             one, other = (self._name_at_source(each.operands[0], route) for each in parts)
             if one is not None and other is not None:
-                self._pairs.append((one, other))
+                self.note(node, FieldUses(pairs=((one, other),)))
         for part in parts:
-            self._note_expression(part, _use_of_operands(expression, parts, use), route)
+            self._note_expression(node, part, use_of_operands(expression, use), route)
 
 
-# --- Expressions ---
-
-
-def _use_of_operands(expression: Expression, parts: list[Expression], use: Use) -> Use:
-    """Return how an operator uses its operands, `parts`, given the `use` of its own result."""
-    symbol = expression.symbol
-    constants = [each.operands[0] for each in parts if each.symbol == "value"]
-    if symbol == "tuple":
-        return use
-    if symbol == "is_in":
-        return _use_beside(expression._choices)
-    if symbol == "is_null":
-        return Use.TESTS_MISSING
-    if symbol == "fill_null":
-        return use | Use.TESTS_MISSING | _use_beside(constants)
-    if symbol == "cast":
-        return Use.SKIPS_MISSING | _USE_IN_CAST.get(expression.operands[1], Use.ORDERED)
-    if symbol in ("&", "|", "~"):
-        return Use.TRUTH | _use_beside(constants)
-    if symbol in COMPARISONS and constants:
-        return _use_beside(constants)
-    if any(map(_is_text, parts)):
-        return Use.TEXT
-    if symbol in COMPARISONS:  # JOINED: a field must match a computed value, which may be a number or a date
-        return Use.ORDERED if all(each.symbol == "field" for each in parts) else Use.ORDERED | Use.JOINED
-    return Use.CALCULATED if symbol in (*ARITHMETIC, "negative", "abs", "round") else Use.VALUE
-
-
-def _use_beside(constants: Iterable[object]) -> Use:
-    """Return the use of a field that is compared with these constants."""
-    use = Use.NONE
-    for constant in islice(constants, _MAX_SEARCHED):
-        if isinstance(constant, str):
-            use |= Use.VALUE if _is_iso_time(constant) else Use.TEXT
-        elif isinstance(constant, bool):
-            use |= Use.CALCULATED | Use.TRUTH
-        else:
-            use |= Use.CALCULATED
-    return use
-
-
-def _is_iso_time(text: str) -> bool:
-    """Return whether a text can be compared both with texts and with times."""
-    with suppress(ValueError):
-        return "-" in text and isinstance(from_iso(text), date)
-    return False
-
-
-def _is_text(expression: Expression) -> bool:
-    """Return whether an expression is sure to give text."""
-    if expression.symbol == "+":
-        return any(map(_is_text, expression.operands))
-    if expression.symbol == "cast":
-        return bool(expression.operands[1] == "str")
-    return expression.symbol == "value" and isinstance(expression.operands[0], str)
-
-
-# --- Nodes ---
+def _uses_of_function(function: object) -> FieldUses:
+    texts = _texts_in(function)
+    return FieldUses(function_texts=frozenset(texts or ()), has_unknown_code=texts is None, may_calculate=True)
 
 
 def _sends_only_named(facts: Facts) -> bool:

@@ -7,15 +7,12 @@ each such source when it is built, and the engine hands it to the source before 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Flag, auto
-from typing import TYPE_CHECKING
+from typing import Any, NamedTuple
 
 from streamweave_lab.graph.fields.times import named_time_of
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.node import Node
 
 
 class Use(Flag):
@@ -28,8 +25,6 @@ class Use(Flag):
     """It is a key, by which items are grouped or joined."""
     TEXT = auto()
     """It is compared or concatenated with a text."""
-    IN_FUNCTION = auto()
-    """A function of the user's may read it."""
     SKIPS_MISSING = auto()
     """It goes to an aggregate or a cast, which passes over missing values."""
     TESTS_MISSING = auto()
@@ -44,6 +39,8 @@ class Use(Flag):
     """It is calculated with, or compared with a constant that is not text."""
     TIME = auto()
     """It is the event time."""
+    BESIDE_TIME = auto()
+    """It is compared with the ISO text of a time, which fits both a time and other ISO text."""
 
 
 _NEEDS_VALUES = Use.CALCULATED | Use.JOINED | Use.TIME
@@ -54,17 +51,27 @@ _MISLED_BY_TEXT = Use.ORDERED | Use.TRUTH | Use.TESTS_MISSING
 
 @dataclass(frozen=True)
 class FieldUses:
-    """How a graph uses the fields of one source. By default nothing is known."""
+    """How a graph uses the fields of one source. By default it uses none."""
 
     by_name: Mapping[str, Use] = field(default_factory=dict)
     pairs: tuple[tuple[str, str], ...] = ()
     """Fields that are compared with each other or added up, so that both must be text if one is."""
     is_table: bool = False
     """Whether the rows reach a node for tables, such as Lookup, which wants values in all columns."""
-    shows_all: bool = True
+    shows_all: bool = False
     """Whether whole rows reach a function or a sink. If not, the fields that no node names make no difference."""
     function_texts: frozenset[str] = frozenset()
     """The texts in the code of the user's functions: names of the fields that they read, and cells that they expect."""
+    has_unknown_code: bool = False
+    """Whether the items reach code of the user's that may read any field."""
+    may_calculate: bool = False
+    """Whether cells get where their names are not followed, as into a function, so that any may be calculated with."""
+    sees_cells: bool = False
+    """Whether a function or a sink gets cells without naming them."""
+    views: tuple[View, ...] = ()
+    """One for each node that gets the items."""
+    cells: Mapping[str, Mapping[str, CellOrigin]] = field(default_factory=dict)
+    """By node: the fields of its expressions that are cells."""
 
     def of(self, name: str) -> Use:
         """Return the uses of a field."""
@@ -80,7 +87,7 @@ class FieldUses:
         if self.is_table:
             return True
         # A function of the user's may expect the text, so a field that it reads is left alone.
-        return bool(use & _MISLED_BY_TEXT) and not use & Use.IN_FUNCTION
+        return bool(use & _MISLED_BY_TEXT) and not (self.has_unknown_code or name in self.function_texts)
 
     def needs_missing(self, name: str) -> bool:
         """Return whether an empty text in a field should be None."""
@@ -94,10 +101,82 @@ class FieldUses:
         # One field, or a date and a time of day, hold times. Three or more are numbers: year, month, day and so on.
         is_plain = expression.symbol == "field" or (expression.symbol == "tuple" and len(expression.operands) < 3)
         use = Use.TIME if is_plain else Use.CALCULATED
-        return replace(self, by_name={**self.by_name, **{name: self.of(name) | use for name in expression.fields}})
+        return self.changed(lambda uses: merged([uses, FieldUses(dict.fromkeys(expression.fields, use))]))
+
+    def changed(self, change: Callable[[FieldUses], FieldUses]) -> FieldUses:
+        """Return these uses after a change, which is also made in each view."""
+        return replace(change(self), views=tuple(replace(view, uses=change(view.uses)) for view in self.views))
+
+    def bearing_on(self, name: str) -> object:
+        """Return a value that is equal for two graphs if they give a column the same type, whatever its cells are."""
+        use = self.of(name)
+        words = self.function_texts if name in self.function_texts else None
+        return use, self.needs_values(name), self.is_table, bool(use or self.shows_all), words
+
+    def other_user(self, view: View, name: str) -> str:
+        """Return the node because of which a column has another type than in this view."""
+
+        def influence(other: View) -> tuple[bool, bool, bool]:
+            alone, both = view.uses, merged([view.uses, other.own])
+            return (
+                both.needs_values(name) != alone.needs_values(name),
+                both.needs_missing(name) != alone.needs_missing(name),
+                both.bearing_on(name) != alone.bearing_on(name),
+            )
+
+        return max(self.views, key=influence).node
 
 
-NO_USES = FieldUses()
+NO_USES = FieldUses(shows_all=True)
+"""Stands for a graph of which nothing is known."""
+
+
+def merged(parts: Sequence[FieldUses]) -> FieldUses:
+    """Return the uses of several nodes together."""
+    by_name: dict[str, Use] = {}
+    for part in parts:
+        by_name |= {name: use | by_name.get(name, Use.NONE) for name, use in part.by_name.items()}
+    return FieldUses(
+        by_name,
+        pairs=tuple(dict.fromkeys(pair for part in parts for pair in part.pairs)),
+        is_table=any(part.is_table for part in parts),
+        shows_all=any(part.shows_all for part in parts),
+        function_texts=frozenset(text for part in parts for text in part.function_texts),
+        has_unknown_code=any(part.has_unknown_code for part in parts),
+        may_calculate=any(part.may_calculate for part in parts),
+        sees_cells=any(part.sees_cells for part in parts),
+    )
+
+
+@dataclass(frozen=True, eq=False)
+class View:
+    """The uses that one node would have asked for, without later nodes and other branches."""
+
+    node: str
+    own: FieldUses
+    """What the node itself does."""
+    uses: FieldUses
+    """What it does together with the nodes before it."""
+    needs_all_rows: bool
+    """Whether a row that the source refuses changes its results for other rows."""
+
+    def sees(self, name: str) -> Use:
+        """Return how the node itself looks at a column."""
+        return Use.VALUE if self.own.sees_cells else self.own.of(name)
+
+
+class CellOrigin(NamedTuple):
+    """Where a field of a node's expressions comes from."""
+
+    source: str
+    has_empty_texts: bool
+    """Whether rows have "" for an empty cell, instead of None."""
+    value_of: Callable[[Any], Any] | None
+    """If the source leaves the column as text: returns the number or time in a cell, or else the cell."""
+    aggregated: Use = Use.NONE
+    """What the node's aggregates do with the bare field."""
+    changed_by: str = ""
+    """The node behind which it is not sure that the field is still that cell."""
 
 
 class GivesTexts:
@@ -110,9 +189,6 @@ class GivesTexts:
         """Return whether a field stays text whatever it holds; None if that depends on its uses."""
         return None
 
-
-def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses]) -> None:
-    """Hand each source of texts among the nodes of a run its entry of `uses`, which is by the name of the source."""
-    for node in nodes:
-        if isinstance(node, GivesTexts):
-            node._uses = uses.get(node.name, NO_USES)
+    def _cell_origin(self, name: str, uses: FieldUses) -> CellOrigin | None:
+        """Return how rows hold the cells of a column; None if expressions shall take them as they are."""
+        return None

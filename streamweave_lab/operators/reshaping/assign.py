@@ -16,7 +16,7 @@ from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.picking import expression_of
-from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound, bound_function
+from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_function
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.reshaping.base import Row, RowStep, has_keys, row_of
 
@@ -80,11 +80,9 @@ class Assign(RowStep, TakesSettings):
             value = value.item()
         return Expression("value", value)
 
-    def _bind_settings(self, values: Values) -> None:
-        self._expressions = {
-            column: None if each is None else bound(each, values) for column, each in self._expressions.items()
-        }
-        self._steps = [(column, bound_function(calculate, values)) for column, calculate in self._steps]
+    def _bind_expressions(self, bind: Bind) -> None:
+        self._expressions = {column: None if each is None else bind(each) for column, each in self._expressions.items()}
+        self._steps = [(column, bound_function(calculate, bind)) for column, calculate in self._steps]
 
     def _new_row(self, item: Any, steps: _Steps | None = None) -> Row:
         row = row_of(item)  # a new dict with the item's fields

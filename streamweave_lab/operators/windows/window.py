@@ -29,7 +29,7 @@ from streamweave_lab.graph.batch import Batch, BehindTime
 from streamweave_lab.graph.checks.structure import WarnsAboutGraph
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
-from streamweave_lab.graph.fields.settings import TakesSettings, Values, settings_of
+from streamweave_lab.graph.fields.settings import Bind, TakesSettings, settings_of
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
@@ -310,8 +310,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
             traits=("makes windows",),
         )
 
-    def _bind_settings(self, values: Values) -> None:
-        self._options = replace(self._options, how=bound_fold(self._options.how, values))
+    def _bind_expressions(self, bind: Bind) -> None:
+        self._options = replace(self._options, how=bound_fold(self._options.how, bind))
         if (state := getattr(self, "_state", None)) is not None:  # missing until a run has called `opened`
             state.continue_with(self._options)
 

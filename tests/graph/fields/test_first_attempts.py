@@ -70,7 +70,7 @@ def test_is_in_finds_days_in_a_table_and_refuses_the_texts_of_numbers() -> None:
 
 @pytest.mark.parametrize("rows", [3, 30_000], ids=["rows", "columns"])
 @pytest.mark.parametrize(
-    ("types", "share"), [(None, 2), ({"who": str | None}, 2), ({"who": str}, 3), ("guess", 3), ("text", 3)]
+    ("types", "share"), [(None, 2), ({"who": str | None}, 2), ({"who": str}, 3), ("guess", 2), ("text", 3)]
 )
 def test_an_empty_text_of_a_csv_file_is_missing_unless_its_type_says_otherwise(
     tmp_path: Path, rows: int, types: Any, share: int

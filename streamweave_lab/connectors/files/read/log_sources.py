@@ -30,7 +30,7 @@ from streamweave_lab.connectors.formats.text_parser import BadText, TextParser
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
-from streamweave_lab.graph.fields.uses import FieldUses, GivesTexts
+from streamweave_lab.graph.fields.uses import GivesTexts
 
 Entry = dict[str, Any]
 
@@ -86,15 +86,17 @@ class Logfmt(FileSource[Entry], GivesTexts):
     """
 
     def _new_parser(self) -> TextParser[Entry]:
-        return _LogfmtParser(self._uses, guess=not self.encoding)
+        return _LogfmtParser(
+            UsedTexts(self._uses, self._findings, "convert it in a Map behind the source"), guess=not self.encoding
+        )
 
 
 class _LogfmtParser(_LogParser):
-    """`uses` says which fields the graph calculates with. Their texts are converted to values."""
+    """`converter` makes values of the texts that the graph calculates with."""
 
-    def __init__(self, uses: FieldUses, *, guess: bool) -> None:
+    def __init__(self, converter: UsedTexts, *, guess: bool) -> None:
         super().__init__(guess=guess)
-        self._converter = UsedTexts(uses)
+        self._converter = converter
         self._follows_uses = True
         """False keeps all values as text, for a run that an earlier release began."""
 

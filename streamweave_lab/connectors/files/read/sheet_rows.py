@@ -58,7 +58,7 @@ class SheetRows:
         self._findings = findings
         self._is_typed = types is not None
         # `is_table` would convert the texts of all columns. But a workbook has types, so its texts are meant as texts.
-        uses = replace(uses, is_table=False)
+        uses = uses.changed(lambda each: replace(each, is_table=False))
         converted = added if self._is_typed else {}  # without types, `_item` adds these columns itself
         self._types = RowTypes(types, names, spelling, added=converted, others=findings, given=given_types, uses=uses)
         self._added = {name: value for name, value in added.items() if name not in names}
@@ -123,7 +123,7 @@ class SheetRows:
             cells = [""] * len(self._names)  # `convert` takes a whole row
             for name in to_parse:
                 cells[self._index_by_needed_name[name]] = _text(item[name])
-            values = self._types.convert(cells)
+            values = self._types.convert(cells, only=to_parse)
             item.update({name: values[name] for name in to_parse})
         return item
 

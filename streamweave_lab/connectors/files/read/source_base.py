@@ -37,6 +37,7 @@ from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError
+from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.node import Node, Sink
@@ -143,8 +144,8 @@ class FileSourceBase(InSplits[T], Divisible):
 
     @property
     def _class_names(self) -> tuple[str, ...]:
-        """The names of this class and its bases, by which the format is recognized without importing subclasses."""
-        return tuple(kind.__name__ for kind in type(self).__mro__)
+        """The names of its built-in classes, by which the format is recognized without importing subclasses."""
+        return tuple(kind.__name__ for kind in type(self).__mro__ if is_package_module(kind.__module__))
 
     @property
     def _takes_date_format(self) -> bool:

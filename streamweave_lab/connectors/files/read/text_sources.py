@@ -19,7 +19,7 @@ from streamweave_lab.connectors.formats.columns import bare
 from streamweave_lab.connectors.formats.csv.parser import CSVOptions, CSVParser
 from streamweave_lab.connectors.formats.csv.plain_cells import types_problem
 from streamweave_lab.connectors.formats.encodings import GuessingParser
-from streamweave_lab.connectors.formats.guessing import given_types_problem
+from streamweave_lab.connectors.formats.guessing import clear_value, given_types_problem
 from streamweave_lab.connectors.formats.headers import HeaderOptions
 from streamweave_lab.connectors.formats.json_dates import JSONDates
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
@@ -29,7 +29,7 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, named_time_of
-from streamweave_lab.graph.fields.uses import GivesTexts
+from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts
 from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 
 if TYPE_CHECKING:
@@ -296,6 +296,14 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         if isinstance(options.types, type):
             kinds = {field.name: field.kind for field in fields_of(options.types)}
         return bare(kinds.get(name))[0] is str  # `bare` unwraps annotations such as `str | None`
+
+    def _cell_origin(self, name: str, uses: FieldUses) -> CellOrigin | None:
+        options = self._csv_options
+        if isinstance(options.types, type) or self._keeps_text(name):  # the user has said what the cells are
+            return None
+        if options.types is None:
+            return CellOrigin(self.name, has_empty_texts=not uses.needs_missing(name), value_of=clear_value)
+        return CellOrigin(self.name, has_empty_texts=options.given_types is None, value_of=None)
 
     def _why_rows(self, wanted: Wanted) -> str | None:
         """Return why this source must send rows although the graph wants batches as columns; None if it need not."""

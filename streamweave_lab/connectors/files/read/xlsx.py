@@ -34,7 +34,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
-from streamweave_lab.graph.fields.uses import GivesTexts
+from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts
 
 _SAMPLE_ROWS = 200
 """How many rows are used to find the header and to guess types."""
@@ -131,6 +131,11 @@ class XLSX(RecordSource, GivesTexts):
     def _keeps_text(self, name: str) -> bool | None:
         """Return whether the options say that a column stays text. No option of this source does."""
         return False
+
+    def _cell_origin(self, name: str, uses: FieldUses) -> CellOrigin | None:
+        if isinstance(self.types, type) or name in (self._given_types or ()):  # the user has said what the cells are
+            return None
+        return CellOrigin(self.name, has_empty_texts=self.types == "guess" and self._given_types is None, value_of=None)
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
         """Yield the rows of one workbook in batches. The caller drops the first `start`, which were sent before.

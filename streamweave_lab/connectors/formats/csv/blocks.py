@@ -187,6 +187,9 @@ class CSVBlocks:
             batch = self._read_or_explain(data, columns)
         if batch.num_rows != len(line_starts) - 1:
             raise NeedsRows("Arrow divides some lines in another way")
+        if watched := [each for each in columns if each.field.name in self._types.watch.names]:
+            texts = zip(watched, self._read_with_arrow(data, watched, as_texts=True).columns, strict=True)
+            self._types.watch.look({each.field.name: array.unique().to_pylist() for each, array in texts})
         arrays = zip(columns, batch.columns, strict=True)
         return {each.field.name: _without_empty(array) if each.is_optional else array for each, array in arrays}
 
@@ -208,14 +211,14 @@ class CSVBlocks:
             which = f"the column {self._names[int(match[1])]!r}" if match else "a column"
             raise NeedsRows(f"{which} has values that no single Arrow type holds exactly") from None
 
-    def _read_with_arrow(self, data: bytes, columns: list[Column]) -> Any:
+    def _read_with_arrow(self, data: bytes, columns: list[Column], *, as_texts: bool = False) -> Any:
         """Return these columns of the block as an Arrow record batch. Raises: ArrowInvalid."""
         dialect = self._dialect
         # Copy into Arrow's memory. Its input thread would need the GIL to free Python's, even while Python exits.
         buffer = pa.allocate_buffer(len(data))
         memoryview(buffer).cast("B")[:] = data
         names = list(map(str, range(len(self._names))))  # Arrow knows each column by its index
-        types = {names[each.index]: self._type_of(each) for each in columns}
+        types = {names[each.index]: pa.string() if as_texts else self._type_of(each) for each in columns}
         converting = csv.ConvertOptions(
             check_utf8=False,
             column_types=types,

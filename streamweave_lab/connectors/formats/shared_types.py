@@ -1,0 +1,121 @@
+"""Warn when the type of a column makes a difference that the user has not asked for.
+
+A source converts a column once, for all nodes, and programs rely on that. Most nodes cannot tell. But a function or a
+sink may get a number only because a later node or another branch calculates with it. And a guess may make one number of
+the texts 1.1 and 1.10. Both warnings come only when a cell shows the difference.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Mapping
+from functools import partial
+from typing import TYPE_CHECKING
+
+from streamweave_lab.connectors.formats.cell_values import is_iso
+from streamweave_lab.connectors.formats.findings import Findings, listed
+from streamweave_lab.graph.fields.uses import Use
+
+if TYPE_CHECKING:
+    from streamweave_lab.graph.fields.uses import FieldUses, View
+
+Test = Callable[[Collection[str]], bool]
+"""Says whether some of these cells make a difference."""
+
+_FRACTION = re.compile(r"[.,]\d*[1-9]0*$")
+_MAX_FRACTIONS = 500
+"""A column with more different numbers has measurements, and no labels such as versions."""
+_ONLY_MISSING = Use.TESTS_MISSING | Use.SKIPS_MISSING
+
+
+def merges_texts(texts: Iterable[str], seen: dict[str, str]) -> bool:
+    """Return whether two texts differ only by zeros after a fraction, as 1.1 and 1.10. `seen` keeps earlier texts."""
+    for text in filter(_FRACTION.search, texts):
+        if len(seen) >= _MAX_FRACTIONS:
+            break
+        if seen.setdefault(text.rstrip("0"), text) != text:
+            return True
+    return False
+
+
+class TypeWatch:
+    """Looks at the cells of those columns that may deserve a warning.
+
+    `absent` are the texts for a missing value. `remedy` ends a warning, and has the place `{name}` for a column.
+    """
+
+    def __init__(self, uses: FieldUses, findings: Findings, absent: frozenset[str], remedy: str) -> None:
+        self._remedy = remedy
+        self._uses = uses
+        self._findings = findings
+        self._absent = absent
+        self._tests: dict[str, list[tuple[View, Test]]] = {}
+        self._may_merge: set[str] = set()
+        self._would_accept: dict[str, View] = {}
+        """By column: a node whose results would include a row that is refused for that column."""
+
+    @property
+    def names(self) -> set[str]:
+        """The columns that `look` still wants to see."""
+        return self._may_merge.union(self._tests)
+
+    def expect_merging(self, name: str) -> None:
+        """Watch a column of numbers that no node is known to calculate with."""
+        self._may_merge.add(name)
+
+    def expect_other_kind(self, name: str, view: View) -> None:
+        """Watch a column that would have another type if the graph ended at this node."""
+        if view.needs_all_rows:
+            self._would_accept.setdefault(name, view)
+        if use := view.sees(name):
+            self._tests.setdefault(name, []).append((view, partial(self._shows_kind, use)))
+
+    def expect_other_empty(self, name: str, view: View) -> None:
+        """Watch a column of text whose empty cells would not be None if the graph ended at this node."""
+        if view.sees(name) & (Use.KEY | Use.VALUE):  # an expression cannot tell
+            self._tests.setdefault(name, []).append((view, lambda cells: "" in cells))
+
+    def _shows_kind(self, use: Use, cells: Collection[str]) -> bool:
+        """Return whether a node with this use can tell these cells from their values."""
+        if Use.TESTS_MISSING in use and use in _ONLY_MISSING:
+            return any(self._absent.intersection(cells))
+        if use is Use.BESIDE_TIME:
+            return not all(map(is_iso, filter(None, cells)))
+        return bool(cells)
+
+    def look(self, cells: Mapping[str, Collection[str]]) -> None:
+        """Warn if these cells, by column, show a difference."""
+        differing: dict[View, list[str]] = defaultdict(list)
+        for name, texts in cells.items():
+            if view := next((view for view, differs in self._tests.get(name, ()) if differs(texts)), None):
+                differing[view].append(name)
+                self._tests.pop(name, None)
+            if name in self._may_merge:
+                self._look_for_merging(name, texts)
+        for view, names in differing.items():
+            self._warn(view, sorted(names))
+
+    def note_refusal(self, name: str) -> None:
+        """Warn if a row is refused for a type that some node did not ask for."""
+        if view := self._would_accept.pop(name, None):
+            self._warn(view, [name])
+
+    def _look_for_merging(self, name: str, texts: Collection[str]) -> None:
+        seen = self._findings.fractions.setdefault(name, {})
+        if merges_texts(dict.fromkeys(texts), seen):
+            text = (
+                f"the column {name!r} is read as numbers, which makes one value of texts such as 1.1 and 1.10; "
+                f"give types={{{name!r}: str}} to keep them apart, or types={{{name!r}: float}} if they are equal"
+            )
+            self._findings.warn("data.texts_merged", text)
+        if len(seen) >= _MAX_FRACTIONS:
+            self._may_merge.discard(name)
+
+    def _warn(self, view: View, names: list[str]) -> None:
+        text = (
+            f"the node {view.node} gets the cells of {listed(names, most=30)} in another type than it would without "
+            f"the node {self._uses.other_user(view, names[0])}, because a source converts a column once for all; "
+            f"{self._remedy.format(name=names[0])}"
+        )
+        self._findings.warn("data.types_shared", text, about=view.node)

@@ -1,0 +1,80 @@
+"""What the cells of a CSV file mean to the expressions and aggregates of one node.
+
+A row holds an empty cell as "" or as None, and a number as text or not, as the source's `types=` and the whole graph
+decide. Expressions must give one answer all the same. So the running copy of a node gets expressions whose fields
+read a cell in the way that their operator needs. The row itself stays as it is.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, NamedTuple
+
+from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.operand_uses import constants_in, use_of_operands
+from streamweave_lab.graph.fields.uses import CellOrigin, Use
+from streamweave_lab.graph.values.node_warnings import warn_once
+from streamweave_lab.showing import show
+
+Meaning = Callable[[Any], Any]
+"""Turns a text or None, as the row has it, into the value for an expression."""
+
+_EQUALITY = ("==", "is_in")
+
+
+class Cells(NamedTuple):
+    """The fields of one node's expressions that are cells, by their names at that node."""
+
+    origins: Mapping[str, CellOrigin]
+
+    def bound(self, expression: Expression, above: tuple[Expression, ...] = ()) -> Expression:
+        """Return an expression that reads its cells rightly. It is a part of the operators `above`, innermost first."""
+        if self.origins.keys().isdisjoint(expression.fields):
+            return expression
+        if expression.symbol == "field":
+            field = Expression("field", *expression.operands)
+            field._meaning = _meaning_of(field.operands[0], self.origins[field.operands[0]], above)
+            return field
+        if expression.symbol != "tuple":
+            above = (expression, *above)
+        operands = (self.bound(each, above) if isinstance(each, Expression) else each for each in expression.operands)
+        return Expression(expression.symbol, *operands)
+
+
+def _meaning_of(name: str, origin: CellOrigin, above: tuple[Expression, ...]) -> Meaning | None:
+    """Return how a field is read; None if the row's own value is right."""
+    symbols = [each.symbol for each in above]
+    constants = constants_in(above[0]) if above else ()
+    use = use_of_operands(above[0], Use.NONE) if above else origin.aggregated
+    if not above and not use:  # the node only passes the cell on
+        return None
+    if any(type(each) is str and not each for each in constants) and symbols[0] in (*_EQUALITY, "!=", "fill_null"):
+        return None if origin.changed_by else _missing_as_empty
+    if not origin.changed_by:
+        is_number = Use.CALCULATED in use and bool(constants or not above)  # the source has converted it
+        return _empty_as_missing if origin.has_empty_texts and not is_number else None
+    # A function has had the row, so a text may be its own. It gets another meaning only where it would be refused.
+    takes_texts = symbols[:1] in (["cast"], ["fill_null"]) or (symbols[:1] == ["+"] and not constants)
+    if Use.CALCULATED in use and not takes_texts:
+        return origin.value_of
+    is_false_either_way = bool(symbols) and set(symbols) <= {*_EQUALITY, "&", "|"}
+    return partial(_doubt_empty, name, origin) if origin.has_empty_texts and not is_false_either_way else None
+
+
+def _empty_as_missing(text: str | None) -> str | None:
+    return text or None
+
+
+def _missing_as_empty(text: str | None) -> str:
+    return text or ""
+
+
+def _doubt_empty(name: str, origin: CellOrigin, text: str | None) -> str | None:
+    if text == "":
+        warn_once(
+            "data.types_shared",
+            f"an empty text in {show(name, 80)} counts as a value, because it has come through {origin.changed_by}; "
+            f'give {origin.source} types={{}} if empty cells are missing values, or types="text" if they are not',
+        )
+    return text

@@ -1,0 +1,146 @@
+"""What a node makes of a cell does not depend on later nodes or other branches. Where it must, the run warns."""
+
+import re
+
+import duckdb
+import pytest
+
+import streamweave_lab as sw
+from streamweave_lab.cluster.virtual import run_shards_to_end
+from streamweave_lab.connectors import CSV, Logfmt
+from streamweave_lab.errors import RunFailedError
+from tests.connectors.formats.test_text_as_values import saved, through  # noqa: F401 - a fixture
+
+# ruff: noqa: F811 - tests name that fixture
+
+pytestmark = pytest.mark.filterwarnings("error::RuntimeWarning")
+
+col = sw.col
+STATES = ["", "cancelled", "sent", ""]
+
+
+def orders(rows=8):
+    return "id,status,n\n" + "".join(f"{n},{STATES[n % 4]},{n % 12}\n" for n in range(rows))
+
+
+def warning_of(*paths):
+    with pytest.warns(RuntimeWarning) as caught:
+        run = sw.Graph("g", *paths).run_to_end()
+    [warning] = caught
+    return run, str(warning.message)
+
+
+@pytest.mark.parametrize("types", [None, {}, "guess"])
+@pytest.mark.parametrize("later", [(), (sw.Select("brief", "id"),)], ids=["alone", "before a Select"])
+def test_an_empty_cell_is_missing_for_every_expression(saved, types, later):
+    conditions = {
+        "status != 'cancelled'": col("status") != "cancelled",
+        "status != 'sent'": col("status") != sw.setting("unwanted", "sent"),
+        "status < 'd'": col("status") < "d",
+        "status not in ('sent')": ~col("status").is_in(["sent"]),
+        "status is null": col("status") == "",
+        "status is not null": col("status") != "",
+    }
+    path, sql = saved(orders()), duckdb.connect().sql
+    for text, condition in conditions.items():
+        rows = through(CSV("rows", path, types=types), sw.Filter("kept", condition), *later)
+        assert [(int(row["id"]),) for row in rows] == sql(f"select id from '{path}' where {text}").fetchall(), text
+
+
+@pytest.mark.parametrize("types", [{}, "guess"])
+def test_columns_and_shards_give_an_empty_cell_the_same_meaning(saved, types):
+    folds = {"known": sw.count("status"), "open": sw.sum(col("status") != "sent"), "none": sw.sum(col("status") == "")}
+    source = CSV("rows", saved(orders(12_000)), time="id", types=types)
+    graph = sw.Graph("g", source >> sw.Window("all", folds, sw.Tumbling("1d")) >> sw.Collect("out"))
+    run = graph.run_to_end()
+    assert run.status().node("all").columns_note == "It works on columns."
+    for [row] in (run["out"].items, run_shards_to_end(graph, None, 2)["out"].items):
+        assert (row["known"], row["open"], row["none"]) == (6000, 3000, 6000)
+
+
+def test_a_function_still_gets_the_empty_text_that_an_expression_takes_for_missing(saved):
+    steps = sw.Filter("kept", (col("status") == "sent") | (col("id") == "0")), sw.Map("s", lambda row: row["status"])
+    assert through(CSV("rows", saved(orders(4))), *steps) == ["", "sent"]
+
+
+def test_an_aggregate_of_a_function_may_stand_beside_one_of_cells(saved):
+    folds = {"known": sw.count("status"), "last": sw.last(lambda row: row["n"], by="id")}
+    assert through(CSV("rows", saved(orders()), types="guess"), sw.Reduce("all", folds))[-1] == {"known": 4, "last": 7}
+
+
+def test_a_cell_becomes_a_number_where_a_node_behind_a_function_calculates(saved):
+    steps = sw.Map("same", lambda row: row), sw.Filter("big", col("n") > 5), sw.Reduce("all", {"n": sw.sum("n")})
+    assert through(CSV("rows", saved("k;n\na;9,5\nb;NA\nc;10\nd;1\n")), *steps)[-1] == {"n": 19.5}
+    with pytest.raises(RunFailedError, match="types="):  # only the source knows whether this is above a thousand
+        through(CSV("rows", saved("k;n\na;1.250\nb;2\n")), *steps)
+
+
+def test_an_empty_text_behind_a_function_stays_a_value_with_a_warning(saved):
+    same = CSV("rows", saved(orders())) >> sw.Map("same", lambda row: row)
+    run, said = warning_of(same >> sw.Filter("kept", col("status") != "sent") >> sw.Count("out"))
+    assert run["out"].count == 6
+    assert re.search("kept: an empty text in 'status'.* through same; give rows types=", said)
+
+
+def field(row, name):
+    return row[name]
+
+
+@pytest.mark.parametrize("function", [lambda row: row["n"] > 5, lambda row: field(row, "N".lower()) > 5])
+def test_a_function_that_relies_on_a_later_node_keeps_its_numbers_with_a_warning(saved, function):
+    big, total = sw.Filter("big", function), sw.Reduce("total", {"n": sw.sum("n")})
+    with pytest.warns(RuntimeWarning, match="big gets the cells of 'n' .* without the node total.*types="):
+        assert through(CSV("rows", saved(orders())), big, total)[-1] == {"n": 13}
+    assert through(CSV("rows", saved(orders()), types={"n": float}), big, total)[-1] == {"n": 13}
+
+
+@pytest.mark.parametrize(("kind", "text"), [(CSV, "k,n\na,7\n"), (Logfmt, "k=a n=7\n")])
+def test_a_sink_in_another_branch_is_named_but_a_count_is_not(saved, kind, text):
+    source = kind("rows", saved(text))
+    doubling = source >> sw.Map("twice", col("n") * 2) >> sw.Collect("out")
+    assert sw.Graph("g", doubling, source >> sw.Count("all")).run_to_end()["all"].count == 1
+    _, said = warning_of(doubling, source >> sw.Collect("raw"))
+    assert re.search("raw gets the cells of 'n' .* without the node twice", said)
+
+
+def test_the_warning_about_empty_cells_waits_for_the_first_one(saved):
+    text = "name,note\n" + "Ann,fine\n" * 3000
+    steps = sw.Filter("noted", lambda row: row["note"] != ""), sw.Select("brief", "name")
+    assert len(through(CSV("rows", saved(text)), *steps)) == 3000
+    with pytest.warns(RuntimeWarning, match="noted gets the cells of 'note'"):
+        through(CSV("rows", saved(text + "Bo,\n")), *steps)
+
+
+def test_a_row_that_is_refused_for_another_branch_is_reported(saved):
+    source = CSV("rows", saved(orders() + "8,sent,oops\n"))
+    total = source >> sw.Reduce("total", sw.sum("n")) >> sw.Count("out")
+    _, said = warning_of(total, source >> sw.Count("all"), source.error >> sw.Count("bad"))
+    assert re.search("all gets the cells of 'n' .* without the node total", said)
+
+
+def test_a_filter_of_iso_dates_cannot_tell_that_a_later_node_converts_them(saved):
+    source = CSV("rows", saved("day,n\n2024-03-01,1\n2024-03-09,2\n"))
+    assert through(source, sw.Filter("new", col("day") > "2024-03-05"), sw.Select("brief", "n")) == [{"n": 2}]
+
+
+@pytest.mark.parametrize("types", [None, {}, "guess"])
+def test_versions_stay_apart_unless_the_graph_calculates_with_them(saved, types):
+    source = CSV("rows", saved("k,v,price\na,1.1,0\nb,1.10,0.00\nc,1.9,2.50\n"), types=types)
+    rows = through(source, sw.Select("brief", "v", "price"))
+    assert [tuple(row.values()) for row in rows] == [("1.1", 0), ("1.10", 0), ("1.9", 2.5)]
+    assert through(source, sw.Reduce("all", {"n": sw.count_distinct("v")}))[-1] == {"n": 3}
+    assert through(source, sw.Map("twice", col("v") * 2)) == [2.2, 2.2, 3.8]
+
+
+def test_a_function_may_calculate_so_it_keeps_its_numbers_with_a_warning(saved):
+    source = CSV("rows", saved("k,v\na,1.1\nb,1.10\n"), types={})
+    with pytest.warns(RuntimeWarning, match="the column 'v' is read as numbers.*types="):
+        assert through(source, sw.Map("twice", lambda row: row["v"] * 2)) == [2.2, 2.2]
+
+
+def test_a_version_that_is_merged_after_the_first_rows_is_reported_also_on_columns(saved):
+    path = saved("at,v\n" + "".join(f"{n},{'1.10' if n == 15_000 else '1.1'}\n" for n in range(20_000)))
+    by_version = sw.Window("all", sw.count(), sw.Tumbling("1d"), key="v")
+    run, said = warning_of(CSV("rows", path, time="at") >> by_version >> sw.Collect("out"))
+    assert run.status().node("all").on_columns
+    assert "the column 'v' is read as numbers" in said
