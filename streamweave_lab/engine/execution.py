@@ -1,6 +1,6 @@
 """The life of one run of a graph on one event loop, from opening its nodes to announcing its end.
 
-The Core moves items between nodes and does no I/O. It returns *facts*, such as "all nodes have ended" or "this node
+The Core moves items between nodes. It returns *facts*, such as "all nodes have ended" or "this node
 has failed", and the Execution acts on them. Users hold a LocalRun, whose methods call the Execution. In order:
 
 1. `begin` opens the nodes, with saved state if the run resumes.

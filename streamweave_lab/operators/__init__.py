@@ -24,13 +24,14 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.keyed.keyed_step import KeyedStep, Timer
     from streamweave_lab.operators.keyed.per_key import PerKey
     from streamweave_lab.operators.map import Filter, FlatMap, Map, MapAsync
-    from streamweave_lab.operators.reduce import Ranking, Reduce, TopK
+    from streamweave_lab.operators.reduce import Reduce
     from streamweave_lab.operators.reshaping.assign import Assign
     from streamweave_lab.operators.reshaping.lookup import Lookup
     from streamweave_lab.operators.reshaping.select import Select
     from streamweave_lab.operators.route import Iterate, Route
     from streamweave_lab.operators.sinks import Collect, Count, ForEach, Latest
     from streamweave_lab.operators.take import Deduplicate, Sample, Take
+    from streamweave_lab.operators.top_k import Ranking, TopK
     from streamweave_lab.operators.windows.folds.folds import (
         Fold,
         WindowResult,
@@ -114,7 +115,8 @@ _NAMES_BY_MODULE = {
     "map": ("Filter", "FlatMap", "Map", "MapAsync"),
     "combining.merge": ("Merge", "Zip"),
     "keyed.per_key": ("PerKey",),
-    "reduce": ("Ranking", "Reduce", "TopK"),
+    "reduce": ("Reduce",),
+    "top_k": ("Ranking", "TopK"),
     "clocked.retry": ("Retry",),
     "route": ("Iterate", "Route"),
     "reshaping.assign": ("Assign",),

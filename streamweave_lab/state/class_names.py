@@ -193,8 +193,8 @@ FIRST_NAMES: Final = {
     "operators.shaping:Take": "streamweave_lab.operators.take:Take",
     "operators.shaping_rate:Debounce": "streamweave_lab.operators.clocked.throttle:Debounce",
     "operators.shaping_rate:Throttle": "streamweave_lab.operators.clocked.throttle:Throttle",
-    "operators.shaping_top:Ranking": "streamweave_lab.operators.reduce:Ranking",
-    "operators.shaping_top:TopK": "streamweave_lab.operators.reduce:TopK",
+    "operators.shaping_top:Ranking": "streamweave_lab.operators.top_k:Ranking",
+    "operators.shaping_top:TopK": "streamweave_lab.operators.top_k:TopK",
     "operators.waiting:Delay": "streamweave_lab.operators.clocked.delay:Delay",
     "operators.window:Window": "streamweave_lab.operators.windows.window:Window",
     "operators.window_join:WindowJoin": "streamweave_lab.operators.combining.join:WindowJoin",
@@ -294,8 +294,14 @@ FIRST_NAMES: Final = {
 Classes in `errors` and `examples` are not listed, because these modules are public and nothing in them moves.
 """
 
-_TODAY: Final = {f"{PACKAGE}.{first}": today for first, today in FIRST_NAMES.items()}
-_FIRST: Final = {today: first for first, today in _TODAY.items()}
+_LATER_NAMES: Final = {
+    "operators.reduce:Ranking": "streamweave_lab.operators.top_k:Ranking",
+    "operators.reduce:TopK": "streamweave_lab.operators.top_k:TopK",
+}
+"""Names that classes had in between, in a module that still exists. They are read, and never written."""
+
+_TODAY: Final = {f"{PACKAGE}.{stored}": today for stored, today in (FIRST_NAMES | _LATER_NAMES).items()}
+_FIRST: Final = {today: f"{PACKAGE}.{first}" for first, today in FIRST_NAMES.items()}
 
 
 def first_name(module: str, name: str) -> tuple[str, str]:

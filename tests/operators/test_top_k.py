@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 import streamweave_lab as sw
 from streamweave_lab import TopK
 from streamweave_lab.errors import GraphError
-from streamweave_lab.operators.reduce import Ranking
+from streamweave_lab.operators.top_k import Ranking
 from streamweave_lab.testing import Drive
 from tests.messages import wording
 

@@ -19,8 +19,8 @@ from types import CodeType, FunctionType, ModuleType
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.graph.node import Node, Sink
-from streamweave_lab.operators.reduce import TopK
 from streamweave_lab.operators.sinks import Collect, Count, Latest
+from streamweave_lab.operators.top_k import TopK
 
 _HARMLESS_CLASSES = frozenset(base for cls in (Collect, Count, Latest, TopK) for base in cls.__mro__)
 _PLAIN_TYPES = (bool, int, float, str, bytes, type(None))

@@ -31,7 +31,8 @@ from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, to_cell_value
 from streamweave_lab.graph.items.redaction import Redact, show_item
 from streamweave_lab.operators.contents.facts import Shown
 from streamweave_lab.operators.contents.state_views import WithStateViews, rows_of
-from streamweave_lab.operators.reduce import Ranking, no_key
+from streamweave_lab.operators.reduce import no_key
+from streamweave_lab.operators.top_k import Ranking
 from streamweave_lab.operators.values.copies import copy_state
 from streamweave_lab.operators.windows.folds.folds import WindowResult
 from streamweave_lab.operators.windows.folds.result_rows import as_datetime

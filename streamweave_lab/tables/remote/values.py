@@ -28,7 +28,7 @@ from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_cell_value
 from streamweave_lab.graph.items.redaction import redact_error, redact_item, show_item
-from streamweave_lab.operators.reduce import Ranking
+from streamweave_lab.operators.top_k import Ranking
 from streamweave_lab.operators.values.dataframes import Table, columns_of, shows_state_views
 from streamweave_lab.operators.values.tabular import Origin
 from streamweave_lab.operators.windows.folds.folds import WindowResult

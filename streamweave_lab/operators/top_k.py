@@ -1,0 +1,199 @@
+"""TopK, which keeps the best items of every key, and Ranking, which it sends."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Sequence
+from operator import itemgetter
+from typing import Any, Generic, NamedTuple, overload
+
+from typing_extensions import TypeVar
+
+from streamweave_lab.durations import Duration
+from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.checks.user_functions import function_name
+from streamweave_lab.graph.facts import Facts, Read
+from streamweave_lab.graph.fields.picking import Names, expression_of, may_be_mistaken_text, picker
+from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.node import Step
+from streamweave_lab.graph.port import I_contra
+from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
+from streamweave_lab.graph.values.ordering import UnorderedError, check_order, check_orders
+from streamweave_lab.operators.combining.holding import check_at_least_one
+from streamweave_lab.operators.contents.facts import Held, Items
+from streamweave_lab.operators.function_base import NOT_VALUES, check_value
+from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.reduce import no_key
+from streamweave_lab.operators.values.copies import (
+    returns_copy,
+)
+from streamweave_lab.operators.values.tabular import Tabular
+
+T = TypeVar("T", bound=Any, default=Any)
+K = TypeVar("K", bound=Any, default=Any)
+
+
+class Ranking(NamedTuple, Generic[K, T]):
+    """The best items of one key so far, the best first."""
+
+    key: K
+    items: tuple[T, ...]
+
+
+class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[I_contra, K]):
+    """Keeps the `k` items with the greatest `by(item)` for each key, and sends each new `Ranking(key, items)`.
+
+        sw.TopK("longest", 3, lambda flight: flight.distance, key=lambda flight: flight.carrier)
+
+    A Ranking has the best item first; of equal items the earlier one. It is sent when an item enters it, with that
+    item's event time. Without `key` there is one ranking for all items. Rankings are of the whole stream: for the best
+    of each window use a `Window` with `lambda pane: heapq.nlargest(k, pane.items, by)`.
+
+    An item on which `by` or `key` raises leaves by `error`, and so does one whose value cannot be ordered: None, NaN,
+    or a value that cannot be compared with the others. If `by` is a name, missing values are skipped instead.
+
+    `expire_after` forgets a key that has had no item for that many seconds of the run's clock.
+
+    Raises: GraphError if `k` is less than 1.
+    """
+
+    @overload
+    def __init__(
+        self,
+        name: str,
+        k: int,
+        by: Callable[[I_contra], Any] | Names,
+        *,
+        key: Callable[[I_contra], K] | Names,
+        expire_after: Duration | None = None,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: TopK[I_contra, None],
+        name: str,
+        k: int,
+        by: Callable[[I_contra], Any] | Names,
+        *,
+        key: None = None,
+        expire_after: Duration | None = None,
+    ) -> None: ...
+    def __init__(
+        self,
+        name: str,
+        k: int,
+        by: Callable[[Any], Any] | Names,
+        *,
+        key: Callable[[Any], Any] | Names | None = None,
+        expire_after: Duration | None = None,
+    ) -> None:
+        super().__init__(name)
+        check_at_least_one(self, "k", k)
+        by = picker(self, "by", by, needed=True)
+        key = picker(self, "key", key)
+        self._set_key_expiry(expire_after)
+        self._k = k
+        self._by = by
+        self._key = key or no_key
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(Read(self.key_for("in"), Use.KEY), Read(self._by, Use.ORDERED)),
+            sends="groups",
+            drops="did not rank it among the best",
+            lineage="kept items",
+            keeps="best",
+            contents=lambda: getattr(self, "_best", None),  # missing until a run has called `opened`
+        )
+
+    def opened(self) -> None:
+        """Start without keys."""
+        super().opened()
+        # For each key two parallel tuples, worst first: the values of `by`, and their items.
+        self._best: dict[Any, tuple[tuple[Any, ...], tuple[Any, ...]]] = self._keep_by_key({})
+
+    def on_batch(self, port: str, batch: Batch) -> None:
+        """Send a ranking for each item that enters one."""
+        out: list[Ranking[Any, Any]] = []
+        indexes: list[int] = []
+        key_of = self._touching_keys(self._key)
+        for index, item in enumerate(batch.items):
+            try:
+                ranking = self._enter(key_of(item), item)
+            except user_failure() as error:
+                self.reject(item, error, batch.times[index] if batch.times else None)
+                continue
+            if ranking is not None:
+                out.append(ranking)
+                indexes.append(index)
+        self.send("out", out, [batch.times[index] for index in indexes] if batch.times else None)
+
+    def _describe_stored(self, stored: Any) -> Held:
+        """Describe the ranking of a key, for users who inspect the state."""
+        _, items = stored
+        return Held(Items("in", reversed(items)), items=len(items))
+
+    def _enter(self, key: Any, item: Any) -> Ranking[Any, Any] | None:
+        """Put an item into the ranking of its key.
+
+        Return the new ranking, or None if the item is not among the best.
+        """
+        value = self._by(item)
+        if value is None and expression_of(self._by) is not None:  # a missing value of a named field
+            return None
+        if type(key) in NOT_VALUES:
+            check_value(self, "key", key)
+        if type(value) in NOT_VALUES:
+            check_value(self, "by", value)
+        check_order(value)
+        values, items = self._best.get(key, ((), ()))
+        # Numbers that were read as text sort wrongly ("10" < "9"), and the user is warned of that.
+        if type(value) is str and values and may_be_mistaken_text(self._by):
+            for ranked_value in (values[0], values[-1]):
+                warn_if_texts_misordered(f"by={function_name(self._by)}", value, ranked_value)
+        if len(values) == self._k and not values[0] < value:
+            return None
+        # Worst first. Of equal items the earlier ones are better, so the new one goes before them.
+        index = bisect_left(values, value)
+        values = (*values[:index], value, *values[index:])[-self._k :]
+        items = (*items[:index], item, *items[index:])[-self._k :]
+        self._key_table.set(key, (values, items))
+        return Ranking(key, items[::-1])
+
+    def made_with(self) -> dict[str, object]:
+        """Return the arguments that give the saved state its meaning."""
+        return {"k": self._k, "by": self._by, "key": self._key}  # a greater k would need items that were forgotten
+
+    def key_for(self, port: str) -> Callable[[Any], Any] | None:
+        """Return the function that gives the key of an item."""
+        return None if self._key is no_key else self._key
+
+    def gathered(self, parts: Sequence[Any]) -> Any:
+        """Return a node with the rankings of several shards."""
+        merged = super().gathered(parts)
+        merged._best = merged._keep_by_key({key: best for part in parts for key, best in part._best.items()})
+        return merged
+
+    @returns_copy
+    def snapshot(self) -> Any:
+        """Return the best items of each key."""
+        return self._table_with_ages()
+
+    def restore(self, state: Any) -> None:
+        """Continue with these items."""
+        state = self._load_key_ages(state)
+        self._best = self._keep_by_key(state.copy())
+        for key, (values, items) in state.items():
+            if not _are_ordered(values):  # earlier versions accepted such values, and no other item could pass them
+                usable = [pair for pair in zip(values, items, strict=True) if _are_ordered(pair[:1])]
+                usable.sort(key=itemgetter(0))
+                self._best[key] = (tuple(value for value, _ in usable), tuple(item for _, item in usable))
+
+
+def _are_ordered(values: tuple[Any, ...]) -> bool:
+    """Return whether these values can be sorted: none is None or NaN, and they can be compared with each other."""
+    try:
+        check_orders([*values])
+    except UnorderedError:
+        return False
+    return True
