@@ -45,18 +45,18 @@ from streamweave_lab.views.display import run_bundle
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.events.recording import Recording
-    from streamweave_lab.engine.protocol import BasicRun
+    from streamweave_lab.engine.protocol import Run
     from streamweave_lab.launch.types import Export, Limits, Server, Watch
 else:
     # Type checkers make sure that subclasses have every method of the protocol. At run time the protocol is no base,
     # because its empty methods would hide a missing one.
-    BasicRun = object
+    Run = object
 
 REPLACED_SECONDS = 10.0
 """The time that a run gets to end when a newer one of its name has been started."""
 
 
-class BaseRun(AnyRun, BasicRun):
+class BaseRun(AnyRun, Run):
     """A run that this process has started. Its subclasses add the verbs that depend on where the nodes are."""
 
     _has_warned = False
