@@ -47,6 +47,11 @@ def ends_with_zero() -> bool:
 class SystemExit(builtins.SystemExit):  # noqa: A001 - messages show the name of the class
     """The exception of `sys.exit(0)`. A script may catch it, so it notes its code only when Python itself asks."""
 
+    __module__ = "builtins"  # or `user_failure` would take it for a signal of the engine
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return builtins.SystemExit, self.args
+
     def __getattribute__(self, name: str) -> Any:
         value = super().__getattribute__(name)
         if name == "code" and sys._getframe().f_back is None:

@@ -105,6 +105,18 @@ def test_only_the_exit_code_0_is_replaced(where: str, end: str, tmp_path: Path) 
         assert (tmp_path / "out").read_text() == "buffered"
 
 
+def test_in_a_script_a_function_that_exits_with_0_only_refuses_its_item(tmp_path: Path) -> None:
+    script = ended(
+        tmp_path,
+        "import pickle, sys\n"
+        'step = sw.Map("step", lambda item: sys.exit(item))\n'
+        'job = sw.Graph("job", sw.Replay("rows", [0]) >> step >> sw.Count("end"), step.error >> sw.Collect("bad"))\n'
+        'asyncio.run((run := job.start(host="thread")).done())\n'
+        'print(repr(pickle.loads(pickle.dumps(run["bad"].items[0].error))))',
+    )
+    assert (script.returncode, script.stdout) == (0, "SystemExit(0)\n"), script.stderr
+
+
 class Endless(Source[int]):
     def poll(self, limit: int) -> Any:
         return Wait(3600)
