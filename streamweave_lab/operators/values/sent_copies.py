@@ -42,7 +42,7 @@ class SentCopies:
         Without credit, only the outermost container of `value` is copied, or of the `kept` values in it.
         """
         kind: Any = type(value)
-        if value is unchanged:
+        if kind in SCALARS or value is unchanged:
             return value
         if (shape := shape_of(kind)) and (shape.is_data or not is_handle(kind)):  # a flat value needs no Copier
             parts = shape.parts(value)
