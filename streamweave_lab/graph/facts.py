@@ -10,7 +10,7 @@ their fields is unknown again.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from functools import partialmethod, singledispatchmethod
+from functools import lru_cache, partialmethod, singledispatchmethod
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple
 
@@ -167,7 +167,7 @@ def declared_facts(node: Node) -> Facts:
 
 def overridden_hooks(node: Node) -> set[str]:
     """Return the methods that a user has replaced, on a node itself or below the class that declares its facts."""
-    subclasses = _users_subclasses(node)
+    subclasses = _users_subclasses(type(node).__mro__)
     bases = [kind for kind in type(node).__mro__ if kind not in subclasses]
     in_classes = {
         name
@@ -181,11 +181,13 @@ def overridden_hooks(node: Node) -> set[str]:
 
 def has_own_code(node: Node) -> bool:
     """Return whether a user's class has any method, even a constructor, below the class that declares the facts."""
-    return any(_is_code(member) for kind in _users_subclasses(node) for member in as_defined(kind).values())
+    return any(
+        _is_code(member) for kind in _users_subclasses(type(node).__mro__) for member in as_defined(kind).values()
+    )
 
 
-def _users_subclasses(node: Node) -> list[type]:
-    classes = type(node).__mro__
+@lru_cache(maxsize=256)
+def _users_subclasses(classes: tuple[type, ...]) -> list[type]:
     declaring = next(kind for kind in classes if "__streamweave_facts__" in vars(kind))
     known = (*declaring.__mro__, Generic)
     return [kind for kind in classes if kind not in known and not _is_built_in(kind.__module__)]

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from streamweave_lab.errors import ConfigError, GraphError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import kind_of, not_awaited_error, wrong_kind_error
+from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.facts import ANY_FIELD, Read
 from streamweave_lab.graph.fields.picking import is_named, live_picker
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_function
@@ -116,7 +117,9 @@ class FunctionNode(Node, TakesSettings):
 
     def _set_logic(self, logic: Callable[..., Any]) -> None:
         self._logic = logic
-        self._checked_logic = refusing_coroutines(self.kind, logic)
+        # The remedy for a coroutine goes by the built-in class, whatever a subclass is called.
+        built_in = next(kind for kind in type(self).__mro__ if is_package_module(kind.__module__))
+        self._checked_logic = refusing_coroutines(built_in.__name__, logic)
 
     def _reject_failed(self, batch: Batch, failed: Failed) -> list[float] | None:
         """Send the failed items of `batch` to the port `error`, and return the event times of the others."""

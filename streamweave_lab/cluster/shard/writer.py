@@ -15,10 +15,11 @@ from threading import Event
 from typing import TYPE_CHECKING, NamedTuple, Protocol, cast
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.exchange import Outgoing, Reading, Receive, Send
+from streamweave_lab.cluster.exchange import Outgoing, Reading, Send
 from streamweave_lab.cluster.exchange.blocks import Block
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, Cut
 from streamweave_lab.errors import StoreHeldError
+from streamweave_lab.graph.source import Source
 from streamweave_lab.state.pieces import takes_pieces
 
 if TYPE_CHECKING:
@@ -74,7 +75,9 @@ class ShardWriter(CheckpointWriter):
         """Keeps the blocks that the shard has sent, numbered for each edge, until they are committed."""
         self._edge_by_send = {node.name: cast(Send, node).edge for node in graph if node.hears_marks}
         # A Receive node is named "<edge>.receive".
-        self._edge_by_receive = {node.name: node.name.rpartition(".")[0] for node in graph if isinstance(node, Receive)}
+        self._edge_by_receive = {
+            node.name: node.name.rpartition(".")[0] for node in graph if isinstance(node, Source) and node.gives_marks
+        }
         self._loop = asyncio.get_running_loop()
         self.error: Exception | None = None
         """Why the last commit failed; None if it did not."""

@@ -53,6 +53,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
     A tuple has the event time of the item that caused it. With `key` each key has its own latest items; give one
     function or name, or a dictionary with one for each input. `expire_after` forgets a key that has had no item for
     that many seconds of the run's clock. Keys match as in an `IntervalJoin`, so a missing key gives no tuple.
+    As in other joins, a key that all inputs share may be given as `on`.
 
     Items are used as they arrive, so the results depend on which input is faster. With `in_order=True` they are first
     sorted by event time, as by a `Merge` with the same `every` and `hold`, and late ones leave by `late`. Items with
@@ -76,6 +77,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         name: str,
         *inputs: str,
         key: _Key | Mapping[str, _Key] | None = None,
+        on: _Key | None = None,
         in_order: bool = False,
         expire_after: Duration | None = None,
         every: Duration = 1.0,
@@ -88,6 +90,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         name: str,
         *inputs: str,
         key: _Key | Mapping[str, _Key] | None = None,
+        on: _Key | None = None,
         in_order: bool = False,
         expire_after: Duration | None = None,
         every: Duration = 1.0,
@@ -99,6 +102,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         name: str,
         *inputs: str,
         key: _Key | Mapping[str, _Key] | None = None,
+        on: _Key | None = None,
         in_order: bool = False,
         expire_after: Duration | None = None,
         every: Duration = 1.0,
@@ -111,6 +115,8 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
                 raise GraphError(f'{self!r} cannot have an input {port!r}; give it a name such as "prices"')
         if len(inputs) < 2 or len(set(inputs)) < len(inputs):
             raise GraphError(f'{self!r} needs two or more inputs with different names, such as "prices", "rates"')
+        if on is not None:
+            key = self._key_argument("key", key, on).read
         self._keys: dict[str, Any] = dict(key) if isinstance(key, Mapping) else dict.fromkeys(inputs, key)
         if set(self._keys) != set(inputs):
             raise GraphError(f"{self!r}: key must have one function for each of {', '.join(inputs)}")

@@ -26,7 +26,7 @@ from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError, 
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.facts import Facts, Read
-from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, In, O_co, Out
@@ -34,7 +34,7 @@ from streamweave_lab.operators.clocked.delay import with_times
 from streamweave_lab.operators.combining.holding import HoldingNode, do_in_turns, warn_of_no_effect
 from streamweave_lab.operators.combining.matching.answered import Answered
 from streamweave_lab.operators.combining.matching.flat_rows import fields_of_all, saved_fields
-from streamweave_lab.operators.combining.matching.keys import KeyArgument, rekeyed
+from streamweave_lab.operators.combining.matching.keys import rekeyed
 from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.contents.facts import Held, Item
 from streamweave_lab.operators.function_base import check_value
@@ -59,7 +59,9 @@ _USE_LOOKUP = "for a table without times, use sw.Lookup(name, table, on=…) ins
 class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Generic[I_contra, R_contra, O_co]):
     """Sends `how(item, row)` for every item, where `row` is the last row of its key from the port `table`.
 
-        sw.Enrich("priced", lambda sale, rate: sale.amount * rate.value, key="currency", table_key="currency")
+        sw.Enrich("priced", lambda sale, rate: sale.amount * rate.value, on="currency")
+
+    If items and rows have their keys in different places, give `key` and `table_key` instead of `on`.
 
     Draw the items to the node itself, and the rows to its port `table`. Results have the event times of their items.
 
@@ -95,8 +97,9 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         name: str,
         how: Callable[[I_contra, R_contra], O_co] | None = None,
         *,
-        key: Callable[[I_contra], K] | Names,
-        table_key: Callable[[R_contra], K] | Names,
+        key: Callable[[I_contra], K] | Names | None = None,
+        table_key: Callable[[R_contra], K] | Names | None = None,
+        on: Callable[[Any], K] | Names | None = None,
         otherwise: Callable[[I_contra], O_co] | None = None,
         as_of: bool = True,
         within: Duration | None = None,
@@ -112,8 +115,9 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             raise GraphError(f"{self!r}: how= needs a function of an item and its row, not None; or give flat=True")
         check_function(self, "how", how)
         check_function(self, "otherwise", otherwise)
-        self._key = picker(self, "key", key, needed=True)
-        self._table_key = picker(self, "table_key", table_key, needed=True)
+        arguments = {"in": self._key_argument("key", key, on), "table": self._key_argument("table_key", table_key, on)}
+        self._key = arguments["in"].read
+        self._table_key = arguments["table"].read
         if within is not None:
             within = seconds_above_zero(self, "within", within)
             if not as_of:
@@ -127,7 +131,6 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             warn_of_no_effect(
                 self, "let items wait with as_of=True", every=self._every.seconds != 1, hold=hold != HoldingNode._hold
             )
-        arguments = {"in": KeyArgument("key", self._key), "table": KeyArgument("table_key", self._table_key)}
         self._set_inputs(arguments, suffixes={"in": "", "table": "_right"}, flat=flat)
         self._how = how
         self._otherwise = otherwise

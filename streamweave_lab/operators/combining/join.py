@@ -31,12 +31,11 @@ from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import Facts, Read
-from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.combining.holding import HoldingNode, do_in_turns
 from streamweave_lab.operators.combining.matching.flat_rows import Row, fields_of_all, saved_fields
-from streamweave_lab.operators.combining.matching.keys import KeyArgument
 from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.contents.joins import BothSidesView, SideView
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
@@ -67,14 +66,11 @@ class _Join(JoiningNode, HoldingNode, Outlet[P], HasTables, Divisible, WithState
     error: Out[Failure[Any]]
     late: Out[L | R]
 
-    def __init__(
-        self, name: str, left_key: Callable[[L], K] | Names, right_key: Callable[[R], K] | Names, *, flat: bool
-    ) -> None:
+    def __init__(self, name: str, left_key: Any, right_key: Any, *, on: Any, flat: bool) -> None:
         super().__init__(name)
-        left_key = picker(self, "left_key", left_key, needed=True)
-        right_key = picker(self, "right_key", right_key, needed=True)
-        self._keys: dict[str, Callable[[Any], Any]] = {"left": left_key, "right": right_key}
-        arguments = {side: KeyArgument(f"{side}_key", key) for side, key in self._keys.items()}
+        given = {"left": left_key, "right": right_key}
+        arguments = {side: self._key_argument(f"{side}_key", key, on) for side, key in given.items()}
+        self._keys = {side: argument.read for side, argument in arguments.items()}
         self._set_inputs(arguments, suffixes={"left": "", "right": "_right"}, flat=flat)
 
     def __streamweave_facts__(self) -> Facts:
@@ -114,7 +110,8 @@ class IntervalJoin(_Join[L, R, P]):
 
         sw.IntervalJoin("paid", lambda order: order.id, lambda payment: payment.order, within=(0, 3600))
 
-    Draw the two streams to its ports `left` and `right`, and give the key functions in the same order.
+    Draw the two streams to its ports `left` and `right`, and give the key functions in the same order. If both sides
+    have the same key, give it once instead, as in `on="id"`, and the other arguments by name.
 
     Keys match by their value: 7 matches 7.0 and `Decimal(7)`, a date matches its midnight, and times with a zone match
     if they are the same instant. A missing key matches nothing, and neither does a list of names with a missing part.
@@ -148,9 +145,10 @@ class IntervalJoin(_Join[L, R, P]):
     def __init__(
         self,
         name: str,
-        left_key: Callable[[L], K] | Names,
-        right_key: Callable[[R], K] | Names,
+        left_key: Callable[[L], K] | Names | None = None,
+        right_key: Callable[[R], K] | Names | None = None,
         *,
+        on: Callable[[Any], K] | Names | None = None,
         within: tuple[Duration, Duration],
         every: Duration = 1.0,
         hold: int = 1_000_000,
@@ -160,9 +158,10 @@ class IntervalJoin(_Join[L, R, P]):
     def __init__(
         self: IntervalJoin[Any, Any, Row],
         name: str,
-        left_key: Callable[[Any], K] | Names,
-        right_key: Callable[[Any], K] | Names,
+        left_key: Callable[[Any], K] | Names | None = None,
+        right_key: Callable[[Any], K] | Names | None = None,
         *,
+        on: Callable[[Any], K] | Names | None = None,
         within: tuple[Duration, Duration],
         every: Duration = 1.0,
         hold: int = 1_000_000,
@@ -171,15 +170,16 @@ class IntervalJoin(_Join[L, R, P]):
     def __init__(
         self,
         name: str,
-        left_key: Callable[[L], K] | Names,
-        right_key: Callable[[R], K] | Names,
+        left_key: Callable[[L], K] | Names | None = None,
+        right_key: Callable[[R], K] | Names | None = None,
         *,
+        on: Callable[[Any], K] | Names | None = None,
         within: tuple[Duration, Duration],
         every: Duration = 1.0,
         hold: int = 1_000_000,
         flat: bool = False,
     ) -> None:
-        super().__init__(name, left_key, right_key, flat=flat)
+        super().__init__(name, left_key, right_key, on=on, flat=flat)
         before, after = _interval_in_seconds(self, within)
         self._advance_every(every, hold)
         # For an item of each side: how long before and after it an item of the other side can match.
@@ -322,7 +322,8 @@ class WindowJoin(_Join[L, R, P]):
 
         sw.WindowJoin("hourly", lambda sale: sale.city, lambda weather: weather.city, sw.Tumbling(seconds=3600))
 
-    Draw the two streams to its ports `left` and `right`, and give the key functions in the same order.
+    Draw the two streams to its ports `left` and `right`, and give the key functions in the same order. If both sides
+    have the same key, give it once instead, as in `on="id"`, and the other arguments by name.
 
     The windows are those of a `Window` with the same `size`, including its `offset` and `zone`.
 
@@ -345,10 +346,11 @@ class WindowJoin(_Join[L, R, P]):
     def __init__(
         self,
         name: str,
-        left_key: Callable[[L], K] | Names,
-        right_key: Callable[[R], K] | Names,
-        size: Tumbling,
+        left_key: Callable[[L], K] | Names | None = None,
+        right_key: Callable[[R], K] | Names | None = None,
+        size: Tumbling | None = None,
         *,
+        on: Callable[[Any], K] | Names | None = None,
         hold: int = 1_000_000,
         flat: Literal[False] = False,
     ) -> None: ...
@@ -356,24 +358,26 @@ class WindowJoin(_Join[L, R, P]):
     def __init__(
         self: WindowJoin[Any, Any, Row],
         name: str,
-        left_key: Callable[[Any], K] | Names,
-        right_key: Callable[[Any], K] | Names,
-        size: Tumbling,
+        left_key: Callable[[Any], K] | Names | None = None,
+        right_key: Callable[[Any], K] | Names | None = None,
+        size: Tumbling | None = None,
         *,
+        on: Callable[[Any], K] | Names | None = None,
         hold: int = 1_000_000,
         flat: Literal[True],
     ) -> None: ...
     def __init__(
         self,
         name: str,
-        left_key: Callable[[L], K] | Names,
-        right_key: Callable[[R], K] | Names,
-        size: Tumbling,
+        left_key: Callable[[L], K] | Names | None = None,
+        right_key: Callable[[R], K] | Names | None = None,
+        size: Tumbling | None = None,
         *,
+        on: Callable[[Any], K] | Names | None = None,
         hold: int = 1_000_000,
         flat: bool = False,
     ) -> None:
-        super().__init__(name, left_key, right_key, flat=flat)
+        super().__init__(name, left_key, right_key, on=on, flat=flat)
         if not isinstance(size, Tumbling):
             raise GraphError(f"{self!r} needs a size such as Tumbling(seconds=60), not {size!r}")
         self._advance_by_windows(size, hold)

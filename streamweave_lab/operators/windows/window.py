@@ -48,7 +48,7 @@ from streamweave_lab.operators.windows.folds.reads import may_keep_items, reads_
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, learned_by_all
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold
 from streamweave_lab.operators.windows.late_rule import LateRule
-from streamweave_lab.operators.windows.on_columns.needs import fields_needed
+from streamweave_lab.operators.windows.on_columns.needs import why_rows
 from streamweave_lab.operators.windows.options import (
     checked_early,
     checked_empty_for,
@@ -393,7 +393,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
 
     def _fields_needed(self) -> frozenset[str] | str:
         """Return the fields that it reads from columns, or a text that says why it needs rows."""
-        return fields_needed(self._size, self._options.how, self._key)
+        return why_rows(self._size, self._options.how, self._key) or super()._fields_needed()
 
     def _take_columns(self, columns: Any, times: Any) -> None:
         """Do with a batch of columns what `on_batch` does with rows. The imports are here as they load NumPy."""

@@ -21,6 +21,7 @@ from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.walks import edges_after
 from streamweave_lab.operators.values.exact_time import DAY
 from streamweave_lab.operators.windows.calendar import WEEK, Calendar
 from streamweave_lab.operators.windows.late_rule import late_rule_of
@@ -80,18 +81,14 @@ class CalendarWarnings:
 def _windows_after(source: str, edges: Sequence[Edge]) -> Iterator[_Windows]:
     """Yield the window nodes downstream of a source for which the user has chosen no offset."""
     zones: dict[str, tzinfo | None] = {source: None}
-    waiting = [source]
-    while waiting:
-        sender = waiting.pop()
-        for node in (edge.target.node for edge in edges if edge.source.node.name == sender):
-            if node.name in zones:
-                continue
+    for edge, _ in edges_after(edges, source, None, lambda *_: None):
+        node, zone_before = edge.target.node, zones[edge.source.node.name]
+        if node.name not in zones:
             size = _size_of(node)
-            zones[node.name] = _zone_of(size) or zones[sender]
-            waiting.append(node.name)
+            zones[node.name] = _zone_of(size) or zone_before
             if size is not None and not size.has_chosen_offset:
                 starts = Tumbling(seconds=size.every) if isinstance(size, Sliding) else size
-                yield _Windows(node.name, size, starts, zones[sender])
+                yield _Windows(node.name, size, starts, zone_before)
 
 
 def _size_of(node: Node) -> Tumbling | Sliding | None:

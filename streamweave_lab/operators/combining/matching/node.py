@@ -14,7 +14,8 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
-from streamweave_lab.errors import user_failure
+from streamweave_lab.errors import GraphError, user_failure
+from streamweave_lab.graph.fields.picking import picker
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.combining.matching.flat_rows import FlatRows
 from streamweave_lab.operators.combining.matching.keys import JoinKeys, KeyArgument, comparable
@@ -22,6 +23,16 @@ from streamweave_lab.operators.combining.matching.keys import JoinKeys, KeyArgum
 
 class JoiningNode(Node):
     """Gives a join its `_join_keys` and its `_flat_rows`, which is None without `flat=True`."""
+
+    def _key_argument(self, name: str, given: Any, on: Any) -> KeyArgument:
+        """Return the key of one input: its own argument `name`, or `on`. Raises: GraphError unless one is given."""
+        if on is None and given is None:
+            raise GraphError(f"{self!r}: {name}= needs a key, not None; or give on= if all inputs have the same key")
+        if on is None:
+            return KeyArgument(name, picker(self, name, given))
+        if given is not None:
+            raise GraphError(f"{self!r} has both on= and {name}=; leave one out, and give other arguments by name")
+        return KeyArgument("on", picker(self, "on", on))
 
     def _set_inputs(self, keys: Mapping[str, KeyArgument], suffixes: Mapping[str, str], *, flat: bool) -> None:
         """Keep, by input, the key argument and the suffix for clashing column names. Call this in the constructor."""

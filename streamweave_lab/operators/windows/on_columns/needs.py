@@ -1,8 +1,8 @@
-"""Find out whether a Window can take its batches as columns, and which fields it then reads.
+"""Find out whether a Window can take its batches as columns.
 
 The engine asks when a run starts. Columns need tumbling or sliding windows, built-in aggregates, and field names or
-`sw.col` expressions instead of Python functions. For example, `sw.mean("temp")` with `key="sensor"` needs the fields
-temp and sensor. `expression_of(f)` returns the expression that a function was made from, or None for the user's own.
+`sw.col` expressions instead of Python functions. For example, `sw.mean("temp")` with `key="sensor"` works on
+columns. `expression_of(f)` returns the expression that a function was made from, or None for the user's own.
 
 This module imports neither NumPy nor pyarrow, so that graphs without columns do not load them.
 """
@@ -22,8 +22,8 @@ _OF_PAIRS = ("first_by", "last_by")
 """`sw.first` and `sw.last` with `by=`. Their expression is a pair: the field `by=`, and the value."""
 
 
-def fields_needed(size: Size, how: object, key: object) -> frozenset[str] | str:
-    """Return the fields that a Window with these arguments reads, or else a text that says why it needs rows.
+def why_rows(size: Size, how: object, key: object) -> str | None:
+    """Return a text that says why a Window with these arguments needs rows; None if it can take columns.
 
     `how` is the Window's fold or function. The text is the end of a sentence for the user.
     """
@@ -34,10 +34,8 @@ def fields_needed(size: Size, how: object, key: object) -> frozenset[str] | str:
         return f"each item is in {size.overlap:,} windows"
     if not isinstance(how, Fold):  # a pane is one window of one key
         return "its function is given the items of each pane"
-    key_expression = expression_of(key)
-    if key is not None and key_expression is None:
+    if key is not None and expression_of(key) is None:
         return "key= is a function instead of a name"
-    fields = set(() if key_expression is None else key_expression.fields)
     aggregates = [how] if how.parts is None else list(how.parts.values())  # a dict of folds has them as `parts`
     for part in aggregates:
         if part.name not in (*_AGGREGATES, *_OF_PAIRS):
@@ -47,8 +45,7 @@ def fields_needed(size: Size, how: object, key: object) -> frozenset[str] | str:
         expression = expression_of(part.of)
         if expression is None or _reads_a_list(part.name, expression):
             return f"sw.{part.name} has a function or a list instead of one name"
-        fields.update(expression.fields)
-    return frozenset(fields)
+    return None
 
 
 def _reads_a_list(fold_name: str, expression: Expression) -> bool:
