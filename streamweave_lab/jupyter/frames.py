@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.readings.frame_numbers import NODE_STATES, Numbers, or_nan
 from streamweave_lab.showing import show
+from streamweave_lab.status.counters import DECLARED
 from streamweave_lab.status.diagnosis.conditions import sentences_on
 from streamweave_lab.status.diagnosis.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
 from streamweave_lab.status.document import shards_text
@@ -31,7 +32,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from streamweave_lab.engine.readings.summary import Summary
-    from streamweave_lab.status.document import ConfigStatus, EventStatus, Status, WorkAhead
+    from streamweave_lab.status.counters import DECLARED
+from streamweave_lab.status.document import ConfigStatus, EventStatus, Status, WorkAhead
 
 EVENTS_KEPT = 200
 
@@ -144,9 +146,7 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         "ends": servers_and_guarantees(summary),
         "behind": source_lags(summary),
         "columns": summary.columns_notes,
-        # Items that came too late for some of their windows, and items for which a Lookup had no row.
-        "partly_late": _by_index([node.partly_late for node in status.nodes]),
-        "unmatched": _by_index([node.unmatched for node in status.nodes]),
+        "counts": _counts(summary),
         "started": status.started_at,
         "ended": status.ended_at,
         "stall": {"by": status.loop.blocked_by, "longest": status.loop.longest_stall_seconds},
@@ -162,9 +162,14 @@ def summary_message(summary: Summary) -> dict[str, Any]:
     }
 
 
-def _by_index(counts: list[int | None]) -> dict[str, int]:
-    """Return the counts that are not 0, by the index of their node."""
-    return {str(index): count for index, count in enumerate(counts) if count}
+def _counts(summary: Summary) -> list[dict[str, Any]]:
+    """Return the counters that only some nodes have, where they are not 0."""
+    return [
+        {"node": node, "field": counter.field, "count": count, "text": counter.said(count)}
+        for node, counts in sorted(summary.counts.items())
+        for counter in DECLARED
+        if (count := counts[counter.field])
+    ]
 
 
 def servers_and_guarantees(summary: Summary) -> dict[str, Any]:

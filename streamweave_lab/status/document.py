@@ -26,6 +26,7 @@ from pydantic import BaseModel, ConfigDict, computed_field
 from streamweave_lab.graph.split_facts import SplitState
 from streamweave_lab.showing import how_many, printable, raised_where
 from streamweave_lab.status.condition import ReasonCause, reasons_of
+from streamweave_lab.status.counters import DECLARED, OF_ALL_NODES, NodeCounter
 from streamweave_lab.status.full_slots import FullSlots
 from streamweave_lab.status.lateness.figures import LateFigures
 from streamweave_lab.status.losses import Loss, losses_of_node
@@ -159,10 +160,14 @@ class NodeStatus(_Document):
     """Of a source: items it knows to be waiting outside the graph; of followed files, an estimate."""
     total: int | None = None
     """Of a source: how many items there are in total."""
+    workers_lost: int | None = None
+    """Of a Map with worker processes: how many of them died and were replaced."""
     partly_late: int | None = None
     """Of a window or join: items that it used, but that came too late for some results. They are not in `late`."""
     unmatched: int | None = None
     """Of a Lookup: items for which its table had no row, also before a resume."""
+    out_of_order: int | None = None
+    """Of a KeyedStep: items that it took after a later one of their key. `in_order=True` would sort them."""
     guarantee: str | None = None
     """Of a sink: how often an item takes effect if a run resumes from a checkpoint, such as "effectively once".
     It is "at most once" or "best effort" if the sink's supervision may drop items."""
@@ -174,8 +179,6 @@ class NodeStatus(_Document):
     """Of a node that has failed and will be restarted: seconds until then."""
     oldest_seconds: float | None = None
     """Of a node that awaits its function or has workers: the age of the oldest call that has not returned."""
-    workers_lost: int | None = None
-    """Of a Map with worker processes: how many of them died and were replaced."""
     advice: str | None = None
     """Of a node that can use only one of several shards: how to make it faster."""
     refusals: tuple[RefusalStatus, ...] = ()
@@ -753,18 +756,9 @@ def _node_cells(node: NodeStatus) -> list[str]:
 
 def _unusual_counts(node: NodeStatus) -> list[str]:
     """Return the counts that are 0 in a run without trouble."""
-    lost = node.workers_lost or 0
     results = "windows" if node.kind == "Window" else "results"
-    counts = [
-        (node.errors, how_many(node.errors, "error")),
-        (node.late, f"{node.late:,} late"),
-        (node.dropped, f"{node.dropped:,} dropped"),
-        (node.held, f"{node.held:,} held"),
-        (lost, f"{how_many(lost, 'worker')} lost"),
-        (node.partly_late, f"{node.partly_late or 0:,} late for some {results}"),
-        (node.unmatched, f"{node.unmatched or 0:,} without a match"),
-    ]
-    return [text for count, text in counts if count]
+    shown = (*OF_ALL_NODES, NodeCounter("held", "{count} held"), *DECLARED)
+    return [each.said(count, results) for each in shown if each.words and (count := getattr(node, each.field))]
 
 
 def _port_counts(default_port: str, items: dict[str, int]) -> str:

@@ -17,6 +17,7 @@ from math import inf
 from typing import Literal, get_args
 
 from streamweave_lab.graph.split_facts import SplitState
+from streamweave_lab.status.counters import COUNTERS
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, RunState, ShardState, Status
 from streamweave_lab.status.ending import how_ended
 
@@ -339,16 +340,11 @@ class Family:
 FAMILIES = (
     Family("items_in", "counter", "Items received on an input port.", PORT, items_received, "{item}"),
     Family("items_out", "counter", "Items sent on an output port.", PORT, items_sent, "{item}"),
-    Family(
-        "errors", "counter", "Items a node refused, and failures of the node itself.",
-        NODE, of_nodes("errors"), "{error}",
+    *(
+        Family(each.metric, "counter", each.help, NODE, of_nodes(each.field), f"{{{each.unit}}}")
+        for each in COUNTERS
+        if each.metric
     ),
-    Family("late_items", "counter", "Items behind the frontier.", NODE, of_nodes("late"), "{item}"),
-    Family(
-        "partly_late_items", "counter", "Items that a window or join used, but too late for some results.",
-        NODE, of_nodes("partly_late"), "{item}",
-    ),
-    Family("unmatched_items", "counter", "Items for which a Lookup had no row.", NODE, of_nodes("unmatched"), "{item}"),
     Family(
         "dropped_items", "counter", "Items dropped in a node or on the edges to it, for all causes.",
         NODE, dropped, "{item}",
@@ -361,7 +357,6 @@ FAMILIES = (
         "hanging_call_seconds", "gauge", "How long a call that hangs has lasted; 0 if none hangs.",
         NODE, hanging, "s", "max",
     ),
-    Family("node_restarts", "counter", "Restarts of a node.", NODE, of_nodes("restarts"), "{restart}"),
     Family(
         "node_time_seconds", "counter",
         "Time in which a node was busy, idle or blocked; the three sum to wall time.",

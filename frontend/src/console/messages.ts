@@ -69,10 +69,8 @@ export interface Summary {
   behind?: Record<string, number>;
   /** By node: whether it works on columns, where rows begin, and why. */
   columns?: Record<string, string>;
-  /** By the index of a node: items that it used, but too late for some results. */
-  partly_late?: Record<number, number>;
-  /** By the index of a Lookup: items for which its table had no row. */
-  unmatched?: Record<number, number>;
+  /** The counters that only some nodes have, where they are not 0. */
+  counts?: { node: string; field: string; count: number; text: string }[];
   /** By node: which of its code was defined again since the start, and the remedy. */
   edited?: Record<string, string>;
   started?: number | null;

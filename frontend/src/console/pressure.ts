@@ -62,7 +62,8 @@ function bottleneckIn(store: Store): string {
   const edge = store.topology.edges.findIndex(({ source, target }) => `${source} -> ${target}` === slow);
   // Without this, an edge that is blocked and almost empty looks like a mistake.
   const isBlocked = edge >= 0 && store.share("waited", edge) > OK_UP_TO;
-  const isPaced = isBlocked && !bottleneck.includes("waits for room");
+  const queued = store.last?.queued[edge] ?? 0;
+  const isPaced = isBlocked && queued < store.capacity(edge);
   const paced = isPaced ? " Sources wait for it, and bring in only what it can soon finish." : "";
   return `${bottleneck.replaceAll(" -> ", " → ")}.${paced}`;
 }

@@ -305,7 +305,17 @@ export class Store {
 
   /** How many items came too late for some or all results of a node. */
   tooLate(node: number): number {
-    return (this.last?.late[node] ?? 0) + (this.summary.partly_late?.[node] ?? 0);
+    return (this.last?.late[node] ?? 0) + this.partlyLate(node);
+  }
+
+  partlyLate(node: number): number {
+    return this.countsOf(node).find(({ field }) => field === "partly_late")?.count ?? 0;
+  }
+
+  /** The counters that only some nodes have, where they are not 0. */
+  countsOf(node: number) {
+    const name = this.topology.nodes[node]?.name;
+    return (this.summary.counts ?? []).filter((each) => each.node === name);
   }
 
   /** Whether a port, such as "parse.error", has an edge. */

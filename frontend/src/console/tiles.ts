@@ -167,7 +167,7 @@ function refusedTile(store: Store, selection: Selection): Part {
   const { element, set } = tile("Refused items", why);
   why.after(lag);
   const update = () => {
-    const partly = sum(Object.values(store.summary.partly_late ?? {}));
+    const partly = sum(store.topology.nodes.map((_, node) => store.partlyLate(node)));
     const errors = sum(store.last?.errors);
     const late = sum(store.last?.late) + partly;
     const dropped = sum(store.last?.dropped) + sum(store.last?.lost); // on edges, and by nodes

@@ -30,9 +30,11 @@ from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.quiet import quiet_limit
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.supervision import guarantee_under
+from streamweave_lab.status.counters import DECLARED
 from streamweave_lab.status.document import EdgeStatus, NodeState, NodeStatus
 from streamweave_lab.status.lag import longest_wait
 
+_UNDECLARED: dict[str, int | None] = dict.fromkeys(each.field for each in DECLARED)
 _STATE_BY_ACTIVITY: tuple[NodeState, ...] = ("idle", "busy", "blocked")
 """Indexed by a runner's `activity`, which is a number."""
 
@@ -59,6 +61,14 @@ def read_edges(channels: list[Channel], diagnosis: Diagnosis, now: float) -> tup
     )
 
 
+def declared_counts(runner: NodeRunner) -> dict[str, int | None]:
+    """Return the counters that only some nodes have, by their fields."""
+    counts = _UNDECLARED | {field: read() for field, read in runner.facts.counters.items()}
+    if runner.gauge is not None:  # it also knows of joins, and of what earlier workers have counted
+        counts["partly_late"] = runner.gauge.partly_late_items
+    return counts
+
+
 class NodeReader:
     """Reads the nodes of a run for one Status, whose facts about the whole run are in `summary` already."""
 
@@ -81,7 +91,6 @@ class NodeReader:
         run, summary, now = self._run, self._summary, self._now
         node = runner.node
         seconds = self._seconds_by_activity(runner)
-        counters = {name: read() for name, read in runner.facts.counters.items()}
         splits = summary.splits.get(node.name)
         restart_at = run.core.restarts.due.get(runner.index)  # only for a node that waits to restart after a failure
         # An ended or not yet begun run has no diagnosis.
@@ -140,14 +149,12 @@ class NodeReader:
             position=position,
             backlog=backlog,
             total=total,
-            partly_late=counters.get("partly_late") if runner.gauge is None else runner.gauge.partly_late_items,
-            unmatched=counters.get("unmatched"),
+            **summary.counts[node.name],
             guarantee=_guarantee(runner, run),
             quiet_seconds=quiet_seconds,
             quiet_limit=_quiet_limit(runner, run),
             resting_seconds=None if restart_at is None else max(0.0, restart_at - now),
             oldest_seconds=oldest_call_seconds,
-            workers_lost=counters.get("workers_lost"),
             advice=None,
             refusals=run.events.examples.status(node.name, runner.error_kinds) if runner.error_kinds else (),
             detected_format=node.detected_format,

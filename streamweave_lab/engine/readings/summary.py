@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from streamweave_lab.status.counters import DECLARED
 from streamweave_lab.status.document import SplitsStatus, Status
 from streamweave_lab.status.losses import Loss
 from streamweave_lab.status.outside import Delivery, ServerStatus
@@ -32,6 +33,8 @@ class Summary(NamedTuple):
     servers: Mapping[str, ServerStatus]
     deliveries: Mapping[str, Delivery]
     """The delivery guarantee of a source or sink, such as "at least once"."""
+    counts: Mapping[str, Mapping[str, int | None]]
+    """Of every node: the `DECLARED` counters, by their fields."""
 
 
 def summary_of(status: Status) -> Summary:
@@ -43,4 +46,5 @@ def summary_of(status: Status) -> Summary:
         columns_notes={node.name: node.columns_note for node in status.nodes if node.columns_note},
         servers={node.name: node.server for node in status.nodes if node.server},
         deliveries={node.name: node.delivery for node in status.nodes if node.delivery},
+        counts={node.name: {each.field: getattr(node, each.field) for each in DECLARED} for node in status.nodes},
     )

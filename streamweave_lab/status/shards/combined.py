@@ -18,6 +18,7 @@ from typing import Any, Literal, TypeVar
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
+from streamweave_lab.status.counters import COUNTERS, DECLARED, OF_ALL_NODES
 from streamweave_lab.status.delivery import deliveries, weakest
 from streamweave_lab.status.diagnosis.across_shards import Loads, diagnosis_of
 from streamweave_lab.status.document import (
@@ -62,16 +63,14 @@ _NODE_STATES: tuple[NodeState, ...] = ("failed", "blocked", "busy", "idle", "end
 _MAX_EVENTS = 200
 
 # Fields of NodeStatus, by how they are combined.
-_COUNTS = ("errors", "late", "dropped", "restarts")
+_COUNTS = tuple(each.field for each in OF_ALL_NODES)
 _TIMES = ("busy_seconds", "blocked_seconds", "idle_seconds")
 """These are means over the shards, so that they add up to the uptime."""
 _OPTIONAL_SUMS = (
     "position",
     "backlog",
     "backlog_growth",
-    "workers_lost",
-    "partly_late",
-    "unmatched",
+    *(each.field for each in DECLARED),
     "slots",
     "slots_used",
 )
@@ -360,7 +359,8 @@ def continued(earlier: Status, status: Status) -> Status:
 
     def node(before: NodeStatus, now: NodeStatus) -> NodeStatus:
         # Take the higher of two counts of items, because some items are repeated. Times start anew, so add them.
-        highest = {field: max(getattr(before, field), getattr(now, field)) for field in _COUNTS}
+        fields = (each.field for each in COUNTERS)
+        highest: dict[str, Any] = {field: _max_known([getattr(before, field), getattr(now, field)]) for field in fields}
         for field in ("items_in", "items_out"):
             highest[field] = {port: max(n, getattr(before, field)[port]) for port, n in getattr(now, field).items()}
         highest["dropped_by"] = (before if before.dropped > now.dropped else now).dropped_by

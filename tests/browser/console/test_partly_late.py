@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 import streamweave_lab as sw
+from tests.status.test_counters import ROWS, disordered
 
 pytestmark = pytest.mark.browser
 
@@ -21,3 +22,10 @@ def test_partly_late_and_unmatched_items_are_counted_and_lead_to_their_node(page
     page.screenshot("partly-late")
     page.find(".sw-node[data-name='named']").click()
     expect(page.find(".sw-drawer-head")).to_contain_text("2 without a match")
+
+
+def test_disorder_at_a_keyed_step_is_counted_and_the_option_is_named(page):
+    page.open(disordered(sw.Replay("rows", ROWS, time="at", lag=60)).run_to_end().status())
+    page.find(".sw-node[data-name='last']").click()
+    expect(page.find(".sw-drawer-head")).to_contain_text("4 out of order (see in_order=True)")
+    page.screenshot("out-of-order")

@@ -205,8 +205,11 @@ function factsOf(store: Store, { kind, node, edge }: Subject, ports: number[]): 
           some(items("out"), "out"),
           some(frame.errors[node], "refused"),
           some(frame.late[node], "late"),
-          some(store.summary.partly_late?.[node] ?? 0, "partly late"),
-          some(store.summary.unmatched?.[node] ?? 0, "without a match"),
+          some(store.partlyLate(node), "partly late"),
+          ...store
+            .countsOf(node)
+            .filter(({ field }) => field !== "partly_late")
+            .map(({ text }) => text),
           some(frame.held[node], "held"),
           state.slots !== null && !store.over && workOf(state),
         ]
