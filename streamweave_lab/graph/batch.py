@@ -102,8 +102,9 @@ def behind(time: float, watermark: float) -> float:
 def all_behind(times: list[float], watermarks: Iterable[float]) -> list[float]:
     """Return plain event times, each with its watermark. This is `behind` without the cost of a call for each."""
     marked: list[Any] = list(map(BehindTime, times))
-    for time, time.plain, time.watermark in zip(marked, times, watermarks, strict=False):  # noqa: B007 - it assigns
-        pass
+    for each, time, watermark in zip(marked, times, watermarks, strict=False):
+        each.plain = time
+        each.watermark = watermark
     return marked
 
 

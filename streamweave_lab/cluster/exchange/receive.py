@@ -225,7 +225,7 @@ class Receive(Source[Any]):
         watermarks, senders, items, times = zip(*sorted(rows, key=itemgetter(0))[:room], strict=True)
         output.append(Batch(list(items), all_behind(list(times), watermarks)))
         self.position += len(items)
-        for sender, count in Counter(senders).items():
+        for sender, count in Counter[_Sender](senders).items():
             sender.items += count
             if sender.items == len(sender.carried):
                 sender.finish_entry()

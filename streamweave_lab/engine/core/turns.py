@@ -1,7 +1,7 @@
 """Core: the scheduler of one run. It decides which node takes the next turn.
 
 A turn is one short call of a node's runner, usually with one batch of items. The host (the code that owns the event
-loop) calls `take_turns` with a deadline, and gets back facts: what happened meanwhile. Nothing here does I/O or waits.
+loop) calls `take_turns` with a deadline, and gets back facts: what happened meanwhile. I/O is left to the runners.
 
 Nodes are numbered from the sources to the sinks, and a set of nodes is an int with one bit for each. Whoever changes a
 node's channels sets its bit in `changed`. The core then assesses that node again, and sets its bit in `runnable` if it

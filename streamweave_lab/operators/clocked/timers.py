@@ -39,7 +39,7 @@ class Timers:
 
         Each changed number must be passed to `touch`, except while `touched` is None: then all is saved anyway.
         """
-        self._numbers_by_key: defaultdict[Any, dict[float, int]] = defaultdict(dict)
+        self.numbers_by_key: defaultdict[Any, dict[float, int]] = defaultdict(dict)
         """For each key: the number of its timer at each instant."""
         self._heap: list[tuple[float, int]] = []
         """The instant and number of all timers. Cancelled ones stay until they reach the top."""
@@ -51,13 +51,13 @@ class Timers:
         return len(self._by_number)
 
     def __contains__(self, key: object) -> bool:
-        return key in self._numbers_by_key
+        return key in self.numbers_by_key
 
     def set(self, instant: float, key: Any) -> None:
         """Set a timer. Raises: ValueError unless `instant` is finite."""
         if not math.isfinite(instant):
             raise ValueError(f"a timer cannot be set for {instant}")
-        key_timers = self._numbers_by_key[key]
+        key_timers = self.numbers_by_key[key]
         if instant not in key_timers:
             self._last_number += 1
             key_timers[instant] = self._last_number
@@ -68,9 +68,7 @@ class Timers:
 
     def cancel(self, key: Any) -> None:
         """Cancel every timer of `key`."""
-        if key not in self._numbers_by_key:
-            return
-        for number in self._numbers_by_key.pop(key).values():
+        for number in self.numbers_by_key.pop(key, {}).values():
             del self._by_number[number]
             if self.table.touched is not None:
                 self.table.touch((number,))
@@ -81,23 +79,28 @@ class Timers:
 
     def next(self) -> float:
         """Return the earliest instant; infinity if no timer is set."""
-        while heap := self._heap:
-            if heap[0][1] in self._by_number:
-                return heap[0][0]
-            heappop(heap)
-        return math.inf
+        while self._heap and self._heap[0][1] not in self._by_number:
+            heappop(self._heap)
+        return self._heap[0][0] if self._heap else math.inf
+
+    def is_due(self, until: float) -> bool:
+        """Return whether a timer is set for `until` or before. This is quicker than `next` while none is near."""
+        if not self._heap or self._heap[0][0] > until:
+            return False
+        return self.next() <= until
 
     def pop(self) -> tuple[float, Any]:
         """Remove the earliest timer, and return its instant and key. Raises: IndexError if no timer is set."""
-        self.next()  # removes cancelled entries from the top
+        while self._heap[0][1] not in self._by_number:  # it was cancelled
+            heappop(self._heap)
         instant, number = heappop(self._heap)
         _, key = self._by_number.pop(number)
         if self.table.touched is not None:
             self.table.touch((number,))
-        key_timers = self._numbers_by_key[key]
+        key_timers = self.numbers_by_key[key]
         del key_timers[instant]
         if not key_timers:
-            del self._numbers_by_key[key]
+            del self.numbers_by_key[key]
         return instant, key
 
     def put_off(self, standstill: Standstill) -> None:
@@ -110,13 +113,13 @@ class Timers:
             affected.append(self.pop())
         for instant, key in affected:
             later = standstill.put_off(instant)
-            while later in self._numbers_by_key.get(key, ()):  # a key has only one timer for each instant
+            while later in self.numbers_by_key.get(key, ()):  # a key has only one timer for each instant
                 later = math.nextafter(later, math.inf)
             self.set(later, key)
 
     def view(self, what: str, by: Literal["event time", "clock"]) -> TimerView:
         """Return the timers by key, for users who inspect the state. `what` and `by` label each of them."""
-        return TimerView(self._numbers_by_key, lambda key_timers: (Due(what, instant, by) for instant in key_timers))
+        return TimerView(self.numbers_by_key, lambda key_timers: (Due(what, instant, by) for instant in key_timers))
 
     def entries(self) -> list[tuple[float, Any]]:
         """Return all timers in the order in which they were set. `Timers(entries)` is an equal copy."""

@@ -48,6 +48,8 @@ K = TypeVar("K", bound=Any, default=Any)
 T = TypeVar("T")
 
 _NO_KEY: Any = object()
+_THE_TIMER = object()
+"""Stands for the Timer that is being processed. That is slow to make, and needed only if its logic raises."""
 _TIMERS_AT_ONCE = 64
 """A batch's turn has room for so many timers, and for two more for each item. Further ones take further turns."""
 _KEYS_TOUCHED_AT_ONCE = 1000
@@ -157,10 +159,10 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     @property
     def key(self) -> K:
         """The key whose item or timer is being processed. Raises: StateError at any other moment."""
-        if self._key is _NO_KEY:
+        key: K = self._key
+        if key is _NO_KEY:
             self._outbox_for("key")  # raises NotRunningError for a node that is only drawn
             raise StateError(f"{self!r} is not processing an item or a timer, so it has no key; `kept` has all keys")
-        key: K = self._key
         return key
 
     @property
@@ -231,7 +233,8 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         """Cancel all timers and timeouts of this key."""
         key = self.key
         self._timers.cancel(key)
-        self._timeouts.cancel(key)
+        if self._timeouts.numbers_by_key:
+            self._timeouts.cancel(key)
 
     def forget(self) -> None:
         """Delete all values of this key, and cancel its timers."""
@@ -346,7 +349,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         if self._key_expiry and (key in self._timers or key in self._timeouts):
             self._key_expiry.touch(key)
             return False
-        if not self._has_values(key):
+        if not any(key in values for values in (self._values or {}).values()):
             return False
         self._key = key
         self._item_time = self._reached if self._reached > -math.inf else None
@@ -371,15 +374,15 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
 
     def _taking(self, items: Iterator[Any], times: Sequence[float | None]) -> Iterator[None]:
         """Process each item after the timers that the watermark before it has reached. Yield only after timers."""
-        timers, next_timer = self._timers.table.values, self._timers.next
+        timers, is_due = self._timers.numbers_by_key, self._timers.is_due
         watermarks = watermarks_of(times) if self._has_item_watermarks else repeat(-math.inf)
         for time, watermark in zip(times, watermarks, strict=False):
             if watermark > self._reached:
-                if next_timer() <= watermark:
+                if is_due(watermark):
                     yield from self._dispatching(watermark)
                 self._reached = watermark
             self._dispatch_item(next(items), time)
-            if timers and next_timer() <= self._reached:  # the item has set a timer for an instant that has passed
+            if timers and is_due(self._reached):  # the item has set a timer for an instant that has passed
                 yield from self._dispatching(self._reached)
         self._key = _NO_KEY
 
@@ -429,7 +432,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         """Return whether a timer is due by the event time `until`, or an item waits before it."""
         if self._waiting and self._waiting[0][0] < until:
             return True
-        return self._timers.next() <= until
+        return self._timers.is_due(until)
 
     def _dispatching(self, until: float) -> Iterator[None]:
         """Process, in the order of event time, the timers up to `until` and the items that wait before it."""
@@ -479,10 +482,10 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     def _dispatch_timer(self, now: float) -> None:
         """Process the earliest timer. `now` is the event time that the frontier or the last item in order has had."""
         self._timer_time, self._key = self._timers.pop()
-        self._item_time = max(self._timer_time, now)
+        self._item_time = time = max(self._timer_time, now)
         if self._has_item_watermarks:
-            self._item_time = behind(self._item_time, max(last_instant(self._timer_time), now))
-        self._call_hook(self.on_timer, self._timer_time, Timer(self._key, self._timer_time))
+            self._item_time = behind(time, last_instant(time) if time > now else now)
+        self._call_hook(self.on_timer, self._timer_time, _THE_TIMER)
         self._timer_time = -math.inf
 
     def _timing_out(self, until: float, now: float) -> Iterator[None]:
@@ -509,15 +512,12 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
             if (result := hook(argument)) is not None:
                 raise ignored_result_error(self.kind, hook, result)
         except user_failure() as error:
-            self._reject(subject, error, self._item_time)
-        if self._newest_by_key and not self._has_values(self._key) and self._key not in self._timers:
-            self._newest_by_key.pop(self._key, None)  # the key's next item starts anew, whatever its time
-
-    def _has_values(self, key: Any) -> bool:
-        for table in self._per_key_tables.values():  # noqa: SIM110 - `any` is slower, and this runs for each item
-            if key in table.values:
-                return True
-        return False
+            self._reject(Timer(self._key, argument) if subject is _THE_TIMER else subject, error, self._item_time)
+        if self._newest_by_key and (key := self._key) not in self._timers.numbers_by_key:
+            for table in self._per_key_tables.values():
+                if key in table.values:
+                    return
+            self._newest_by_key.pop(key, None)  # without state, the key's next item starts anew, whatever its time
 
     def _copy_to_send(self, item: Any) -> Any:
         """Return a copy of `item`. The item that is being processed is passed on itself, unless a PerKey keeps it."""

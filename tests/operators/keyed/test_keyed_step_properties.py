@@ -236,7 +236,7 @@ def test_timers_that_are_moved_again_and_again_leave_nothing_behind():
         timers.set(instant, "a")
     timers.cancel("a")
     assert [timers.pop() for _ in range(9)] == others[::-1]
-    assert (len(timers), len(timers._numbers_by_key)) == (0, 0)
+    assert (len(timers), len(timers.numbers_by_key)) == (0, 0)
 
 
 class Told(KeyedStep[str, Item, object]):

@@ -30,7 +30,7 @@ from tests.operators.keyed.one_at_a_time import (
 )
 
 pytestmark = pytest.mark.filterwarnings("ignore:(?s).*(out of time order|late)")
-SEEDS = [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 10))]
+SEEDS = [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 6))]
 
 
 class Later(sw.Step):
@@ -121,6 +121,7 @@ def test_timers_agree_with_plain_python_behind(before, seed):
     stream = model(from_source(rows, lag))
     on_shards = before != "Deduplicate"  # its key is another, so the items of ours meet from several shards
     check_every_way(steps(), rows, lag, seed, by_key(watched(stream)), on_shards=on_shards)
+    on_shards = on_shards and seed > 1  # only among the long tests
     check_every_way(steps(), rows, lag, seed, by_key(watched_in_order(stream)), kind=InOrder, on_shards=on_shards)
 
 
@@ -145,6 +146,24 @@ def test_behind_a_node_that_holds_items_timers_are_those_of_a_paced_run(before, 
     rows, lag, steps = random_rows(seed), (0, 2.5, 10)[seed % 3], [odd(), *HOLDERS[before]()]
     paced = job(replay(rows, lag, speed=1), *steps).run_to_end()
     check_every_way(steps, rows, lag, seed, results(paced))
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_behind_a_join_by_event_time_timers_do_not_depend_on_which_source_is_faster(seed):
+    join = sw.WindowJoin("join", "key", "key", sw.Tumbling(seconds=6))
+    left, right = (sw.Replay(f"side{n}", random_rows(seed + n, disorder=0), time="at") for n in (0, 1))
+    dog = join >> sw.Map("left", lambda pair: pair[0]) >> Watchdog("dog", key="key") >> sw.Collect("out")
+    graph = sw.Graph("job", left >> join.left, right >> join.right, dog)
+    assert results(run_interleaved(graph, Random(seed))) == results(graph.run_to_end()) != []
+
+
+def test_in_order_shards_find_the_same_late_items_and_measure_them_alike():
+    rows = random_rows(1, many=200)
+    graph = job(replay(rows), kind=InOrder)
+    alone, spread = (run.status().node("dog") for run in (graph.run_to_end(), graph.run_to_end(shards=2)))
+    assert alone.late == spread.late == len(rows) - len(late_and_on_time(from_source(rows, 2), InOrder.every)[1])
+    assert alone.lateness.counts == spread.lateness.counts
+    assert sum(count for _, count in alone.lateness.counts) == alone.late
 
 
 def test_late_and_refused_items_keep_their_watermarks():

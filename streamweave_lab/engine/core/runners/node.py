@@ -168,14 +168,15 @@ class NodeRunner(RunnerBase):
         if batch.times is None:
             process(port, batch)
             return
+        node = self.node
         for item, time, before in zip(batch.items, plain_times(batch.times), watermarks_of(batch.times), strict=True):
-            self.node.flush()
             if before > self.frontier:
                 self.marking = True
-                NodeRunner.mark(self, self.reading, Watermark(before))  # subclasses expect marks from their channels
+                self.frontier = node._item_time = before
+                self._after_work(node.advanced, before)
                 self.marking = False
-            else:
-                self._after_work(self.promise, self.idle)  # the last item may have freed what held the frontier back
+            node.flush()
+            self._after_work(self.promise, self.idle)  # also the last item may have freed what held the frontier back
             self._after_work(process, port, Batch([item], [time]))
 
     # Watermarks and barriers
