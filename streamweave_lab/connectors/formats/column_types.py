@@ -311,7 +311,8 @@ class RowTypes:
                 self.watch.expect_merging(name)
         for view in whole.views:
             text_only = self._text_only_under(view.uses)
-            for name in guessed if view.needs_all_rows else filter(view.sees, guessed):
+            relevant = guessed if view.needs_all_rows else filter(view.sees, guessed)
+            for name in relevant:
                 is_text = kinds[name] in ("str", UNREAD)
                 would_be_text = name in text_only or is_text
                 if rows and name not in text_only and view.uses.bearing_on(name) != whole.bearing_on(name):

@@ -13,16 +13,19 @@ from contextlib import suppress
 from functools import lru_cache
 from io import BytesIO, StringIO
 from itertools import islice
+from sys import getsizeof
 from typing import Any
 from zlib import crc32
 
 from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.installation import PACKAGE
+from streamweave_lab.operators.values.value_shapes import SCALARS
 
 MAX_WORK = 256_000_000
 """The work after which an imprint ends, and ignores the rest of its value. The unit is one byte of an array."""
 MAX_COPIED_BYTES = 64_000_000
 """A longer pickle is not kept. Its checksum still shows changes."""
+_MANY = 10_000
 _WORK_PER_PICKLED_BYTE = 8
 _WORK_PER_OBJECT = 1000
 
@@ -87,6 +90,36 @@ class Imprint:
         self._room -= len(data)
         if self._room >= 0:
             self._chunks.append(bytes(data))
+
+
+class FlatCopy:
+    """A quicker Imprint for a dict of attributes that are large containers of scalars."""
+
+    def __init__(self, attributes: dict[str, Any]) -> None:
+        self._attributes = {name: value.copy() for name, value in attributes.items()}
+
+    def matches(self, value: Any) -> bool:
+        """Return whether these attributes equal the recorded ones."""
+        with suppress(Exception):  # an array that has taken the place of a number cannot say whether it is equal
+            return bool(self._attributes == value)
+        return False
+
+    def copy(self, otherwise: Any) -> Any:
+        """Return new attributes like the recorded ones."""
+        return FlatCopy(self._attributes)._attributes
+
+
+def whole_imprint(attributes: dict[str, Any], shared: Container[int], *, for_copies: bool) -> Imprint | FlatCopy:
+    """Record attributes in the quickest way that they allow."""
+    if all(id(value) not in shared and _is_large_and_flat(value) for value in attributes.values()):
+        return FlatCopy(attributes)
+    return Imprint(attributes, shared, for_copies=for_copies)
+
+
+def _is_large_and_flat(value: Any) -> bool:
+    if type(value) not in (dict, list, set) or len(value) < _MANY or getsizeof(value) > MAX_COPIED_BYTES:
+        return False
+    return SCALARS.issuperset(map(type, value.values() if type(value) is dict else value))
 
 
 def _outer_length(value: Any, shared: Container[int]) -> int:

@@ -19,7 +19,7 @@ from streamweave_lab.engine.core.snapshots.ownership import held_elsewhere, part
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.copying import CONTAINER_TYPES
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.values.imprints import MAX_COPIED_BYTES, Imprint
+from streamweave_lab.operators.values.imprints import MAX_COPIED_BYTES, FlatCopy, Imprint, whole_imprint
 
 N = TypeVar("N", bound=Node)
 
@@ -36,7 +36,7 @@ class FirstValue:
     """By name: the objects that the drawn node and its newest run have."""
     shared: dict[int, Any]
     """By id: their parts that the program holds too."""
-    imprint: Imprint | None = None
+    imprint: Imprint | FlatCopy | None = None
     """How they were at first. None while no run has changed them, and none is open."""
     open_nodes: int = 0
     left_by_a_run: list[str] = field(default_factory=list)
@@ -67,8 +67,8 @@ class FirstValue:
                 _assign(node, name, values[name])
         return self if values is self.in_use else FirstValue(values, self.shared)
 
-    def _recorded(self) -> Imprint:
-        return self.imprint or Imprint(self.in_use, self.shared, for_copies=True)
+    def _recorded(self) -> Imprint | FlatCopy:
+        return self.imprint or whole_imprint(self.in_use, self.shared, for_copies=True)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return FirstValue, (self.in_use, {})  # ids mean nothing on a worker

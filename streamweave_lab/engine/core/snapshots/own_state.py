@@ -17,7 +17,7 @@ from streamweave_lab.engine.core.snapshots.ownership import parts_of, users_attr
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.values.imprints import Imprint, is_handle
+from streamweave_lab.operators.values.imprints import Imprint, is_handle, whole_imprint
 from streamweave_lab.typehints import signature_of
 
 _GLANCE = 1_000_000
@@ -28,8 +28,13 @@ class _Seen:
     """The value of an attribute at one moment."""
 
     def __init__(self, value: Any, shared: set[int]) -> None:
-        self.beginning = Imprint(value, shared, max_work=_GLANCE)
-        self.whole = self.beginning if self.beginning.is_complete else Imprint(value, shared)
+        self._beginning = Imprint(value, shared, max_work=_GLANCE)
+        self._whole = None if self._beginning.is_complete else whole_imprint({"": value}, shared, for_copies=False)
+
+    def matches(self, value: Any, *, is_thorough: bool) -> bool:
+        if is_thorough and self._whole is not None:
+            return self._whole.matches({"": value})
+        return self._beginning.matches(value)
 
 
 class OwnState:
@@ -114,8 +119,11 @@ class OwnState:
         return {name: _Seen(values[name], self._shared) for name in names}
 
     def _changed_since(self, seen: dict[str, _Seen], *, is_thorough: bool) -> list[str]:
-        imprints = {name: each.whole if is_thorough else each.beginning for name, each in seen.items()}
-        return [name for name, value in self._values().items() if name not in seen or not imprints[name].matches(value)]
+        return [
+            name
+            for name, value in self._values().items()
+            if name not in seen or not seen[name].matches(value, is_thorough=is_thorough)
+        ]
 
     def _values(self) -> dict[str, Any]:
         """Return the user's attributes, without files and connections, which a node may open at its first item."""

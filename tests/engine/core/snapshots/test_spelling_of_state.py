@@ -196,3 +196,17 @@ def test_an_imprint_ends_with_its_work_but_still_sees_growth():
     imprint = imprints.Imprint(table, max_work=1000, for_copies=True)
     assert (imprint.is_complete, imprint.copy(otherwise=None), imprint.matches(table)) == (False, None, True)
     assert not imprint.matches(table | {"new": None})
+
+
+def test_a_change_at_the_end_of_a_large_table_of_numbers_is_undone_for_the_next_run():
+    class Counts(sw.Step):
+        def __init__(self, name):
+            super().__init__(name)
+            self.counts = dict.fromkeys(range(50_000), 0)
+
+        def on_item(self, key):
+            self.counts[key] += 1
+            self.emit(self.out, self.counts[key])
+
+    graph = sw.Graph("g", sw.Replay("keys", [49_999] * 2) >> Counts("counts") >> sw.Collect("out"))
+    assert [list(graph.run_to_end()["out"].items) for _ in range(3)] == [[1, 2]] * 3
