@@ -191,7 +191,7 @@ def remote_run(url: str | None, token_file: Path | None, ca: Path | None) -> Rem
     """
     from streamweave_lab.http.client.remote_run import attach
 
-    with _usage_errors():
+    with usage_errors():
         return attach(_full_url(url), token_file=token_file, verify=ca or True)  # True: the system's certificates
 
 
@@ -201,7 +201,7 @@ async def get_json(url: str | None, token_file: Path | None, ca: Path | None, pa
     from streamweave_lab.http.client import client
     from streamweave_lab.http.client.client import HttpClient, RefusedRequest
 
-    with _usage_errors():
+    with usage_errors():
         address = client.address(_full_url(url))
         token = client.bearer(token=None, token_file=token_file)  # from the file, or else from the environment
         http = HttpClient(address, token, client.trusted(ca or True))
@@ -221,7 +221,7 @@ def _full_url(url: str | None) -> str:
 
 
 @contextmanager
-def _usage_errors() -> Iterator[None]:
+def usage_errors() -> Iterator[None]:
     """Turn a ValueError of the HTTP client into a UsageError that names options instead of Python arguments."""
     try:
         yield

@@ -29,7 +29,7 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.former_names import former_attribute
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.questions.routing import LocalInsight
-from streamweave_lab.engine.questions.tap import Tapped, tap
+from streamweave_lab.engine.questions.tap import Tapped, ports_to_tap, tap_ports
 from streamweave_lab.engine.readings.build_status import build_status
 from streamweave_lab.engine.readings.read_losses import read_losses
 from streamweave_lab.engine.reconfigure.changes import Changes
@@ -306,7 +306,8 @@ class LocalRun(BaseRun):
         Raises: ValueError if no connected port matches.
         """
         seconds = seconds_if_duration("tap", "seconds", seconds)
-        return await tap(self.execution, pattern, n, seconds, every)
+        ports = ports_to_tap(self.graph, pattern, n, seconds, every)
+        return await tap_ports(self.execution, pattern, ports, n, seconds, every)
 
     def raise_failure(self) -> None:
         """Raise RunFailedError if a node failed, or if the last checkpoint of the run was not written."""

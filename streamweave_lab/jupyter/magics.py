@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 from html import escape
 from math import inf, nan
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from IPython.core.completer import CompletionContext, SimpleCompletion, SimpleMatcherResult, context_matcher
 from IPython.core.error import UsageError
@@ -38,7 +38,7 @@ from streamweave_lab.status.explain import Explained
 from streamweave_lab.status.findings import USUAL_TIMEOUT, drain_warning, findings, marks
 
 if TYPE_CHECKING:
-    from streamweave_lab.http.client.attached import AttachedRun
+    from streamweave_lab.http.client.remote_run import RemoteRun
 
 NO_RUN = "there is no run in this kernel; start one with graph.start()"
 
@@ -97,7 +97,7 @@ def _carry_out(command: Command) -> Asked | Explained | Table:
     return Asked(command.verb, run.name, future, warning)
 
 
-def _find_run(command: Command) -> LocalRun | AttachedRun:
+def _find_run(command: Command) -> LocalRun | RemoteRun:
     known = _known_runs()
     if not known:
         raise NotUnderstoodError(NO_RUN)
@@ -113,13 +113,13 @@ def _find_run(command: Command) -> LocalRun | AttachedRun:
     return known[candidates[0]]
 
 
-def _known_runs() -> dict[str, LocalRun | AttachedRun]:
+def _known_runs() -> dict[str, LocalRun | RemoteRun]:
     """Return by name the runs of this kernel, and those in other processes to which it has attached."""
     here = runs()
     return {**here, **attached(here)}
 
 
-def _reason_to_refuse(verb: str, run: LocalRun | AttachedRun) -> str | None:
+def _reason_to_refuse(verb: str, run: LocalRun | RemoteRun) -> str | None:
     """Return why a run is certain to refuse a verb, if that is known beforehand."""
     state = run.status().state
     if state in ENDED:
@@ -259,8 +259,7 @@ def make_matcher() -> Matcher:
         completions = [SimpleCompletion(word, type="weave") for word in words]
         return SimpleMatcherResult(completions=completions, matched_fragment=partial_word, suppress=bool(words))
 
-    matcher: Matcher = weave_matcher
-    return matcher
+    return cast("Matcher", weave_matcher)
 
 
 # --- What a cell shows ---

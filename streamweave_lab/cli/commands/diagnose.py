@@ -19,7 +19,7 @@ from streamweave_lab.cli.errors import as_cli_options
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.find_store import PLACES, store_at
 from streamweave_lab.cli.offers import offer_lines
-from streamweave_lab.cli.options import json_option, process_options
+from streamweave_lab.cli.options import json_option, process_options, usage_errors
 from streamweave_lab.cli.output import put_json, say
 from streamweave_lab.ops.service_store import refuse_if_left
 from streamweave_lab.runbooks import diagnosis
@@ -71,10 +71,8 @@ def diagnose(
         token_file=token_file or "",
         ca_file=ca or "",
     )
-    try:
+    with usage_errors():  # for a wrong address or certificate
         result = asyncio.run(diagnosing)
-    except ValueError as error:  # a wrong address or certificate; its message names Python arguments
-        raise click.UsageError(str(error).replace("verify=", "--ca ").replace("token=", "--token-file")) from None
     if as_json:
         put_json(result.as_json())
     else:

@@ -23,7 +23,7 @@ import click
 from click.core import ParameterSource
 
 from streamweave_lab.cli.open_lab import open_lab
-from streamweave_lab.cli.options import process_options
+from streamweave_lab.cli.options import process_options, usage_errors
 from streamweave_lab.cli.output import say
 from streamweave_lab.http.client.client import address
 from streamweave_lab.jupyter.lab.copies import copy_all, read, with_parameters, write
@@ -131,11 +131,8 @@ def _parameters(url: str | None, store: str | None, token_file: Path | None, ca:
     files = {"token_file": token_file or os.environ.get("STREAMWEAVE_TOKEN_FILE"), "ca_file": ca}
     parameters = {name: str(Path(path).absolute()) for name, path in files.items() if path}
     if url:
-        try:
+        with usage_errors():
             parameters["url"] = address(url)
-        except ValueError as error:
-            # The message advises an argument of the Python API. Name the command's option instead.
-            raise click.UsageError(str(error).replace("token=", "--token-file")) from None
     if store:
         parameters["store"] = _checked_store(store)
     return parameters

@@ -16,14 +16,13 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.showing import how_many, printable
-from streamweave_lab.tracebacks.script_end import ends_with_zero
+from streamweave_lab.tracebacks.script_end import Script, ends_with_zero
 
 
 class _ExitState:
-    """Process-wide flags that decide the exit code."""
+    """The process-wide flag for the exit code."""
 
     has_abandoned_run = False
-    program_sets_code = False
 
 
 def report_abandoned(name: str, message: str) -> None:
@@ -61,14 +60,14 @@ def describe_progress(sources: Sequence[SourceRunner]) -> str:
 
 def keep_exit_code() -> None:
     """Leave the exit code to the program, which reports itself how its runs ended."""
-    _ExitState.program_sets_code = True
+    Script.frame = None
 
 
 def set_exit_code() -> None:
     """Make a script that has abandoned a run exit with a nonzero code, unless something else decides that code."""
     has_uncaught_error = hasattr(sys, "last_value")
     is_interactive = hasattr(sys, "ps1") or in_kernel()
-    is_decided = _ExitState.program_sets_code or has_uncaught_error or is_interactive or "pytest" in sys.modules
+    is_decided = has_uncaught_error or is_interactive or "pytest" in sys.modules
     if _ExitState.has_abandoned_run and not is_decided and ends_with_zero():
         _fail_exit()
 

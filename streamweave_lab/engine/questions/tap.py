@@ -119,15 +119,13 @@ class _PortSampler(PortListener):
         return TappedPort(tuple(self._items), tuple(self._times), self._passed)
 
 
-async def tap(run: Execution, pattern: str, n: int, seconds: float | None, every: int) -> Tapped:
-    """Tap the ports that match `pattern`. Call it on the run's own event loop."""
-    return await tap_ports(run, pattern, ports_to_tap(run.graph, pattern, n, seconds, every), n, seconds, every)
-
-
 async def tap_ports(
     run: Execution, pattern: str, ports: list[str], n: int, seconds: float | None, every: int
 ) -> Tapped:
-    """Tap those of the ports that the run has. One worker's part of a graph may have only some of them."""
+    """Tap those of the ports that the run has. One worker's part of a graph may have only some of them.
+
+    Call it on the run's own event loop.
+    """
     outputs = outputs_by_port(run.graph)
     ports = [port for port in ports if port in outputs]
     if run.lifecycle.over or not ports:

@@ -10,32 +10,23 @@ from __future__ import annotations
 import asyncio
 import logging
 import threading
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
 from streamweave_lab.engine.event_loop import in_kernel
-from streamweave_lab.engine.protocol import Run
 from streamweave_lab.views.display import hook_this_kernel
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-
-class AttachedRun(Run, Protocol):
-    """The local handle of a run whose nodes are in other processes."""
-
-    url: str
-
-    @property
-    def detached(self) -> bool:
-        """Whether this process has stopped polling the run."""
+    from streamweave_lab.http.client.remote_run import RemoteRun
 
 
-_ATTACHED: WeakValueDictionary[str, AttachedRun] = WeakValueDictionary()
+_ATTACHED: WeakValueDictionary[str, RemoteRun] = WeakValueDictionary()
 """By address, so that attaching again replaces the earlier run. A run that the user no longer holds drops out."""
 
 
-def attached(taken_names: Collection[str] = ()) -> dict[str, AttachedRun]:
+def attached(taken_names: Collection[str] = ()) -> dict[str, RemoteRun]:
     """Return the attached runs by the name of their graph.
 
     If a name is among `taken_names`, such as those of local runs, or if several attached runs have it, the key has the
@@ -46,11 +37,11 @@ def attached(taken_names: Collection[str] = ()) -> dict[str, AttachedRun]:
     return {run.name if names.count(run.name) == 1 else _name_at_address(run): run for run in runs}
 
 
-def _name_at_address(run: AttachedRun) -> str:
+def _name_at_address(run: RemoteRun) -> str:
     return f"{run.name}@{run.url.split('://', 1)[1]}"
 
 
-def register(run: AttachedRun) -> None:
+def register(run: RemoteRun) -> None:
     """Add a run to the attached ones, and call `hook_kernel`."""
     _ATTACHED[run.url] = run
     hook_kernel()

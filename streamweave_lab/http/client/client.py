@@ -136,18 +136,19 @@ class HttpClient:
             raise LostError(f"the connection to {self.url} was cut", sent=True, code=code) from None
         if answer.is_redirect or not answer.headers.get("content-type", "").startswith(_JSON_TYPES):
             raise _not_a_run_error(answer, self.url)
-        if not answer.is_success:
-            raise self._error_for(answer)
         try:
-            return json.loads(answer.content)
+            document = json.loads(answer.content)
         except ValueError:
-            raise UnreachableError(
-                f"what answers at {self.url} is not a run: its answer is not JSON", code="address"
-            ) from None
+            document = None
+        if not answer.is_success:
+            raise self._error_for(answer, document)
+        if document is None:
+            raise UnreachableError(f"what answers at {self.url} is not a run: its answer is not JSON", code="address")
+        return document
 
-    def _error_for(self, answer: httpx.Response) -> Exception:
+    def _error_for(self, answer: httpx.Response, document: Any) -> Exception:
         """Return the error for an answer in JSON whose status is not a success."""
-        refused = RefusedRequest(answer.status_code, _error_document(answer))
+        refused = RefusedRequest(answer.status_code, document if isinstance(document, dict) else {})
         if answer.status_code in _AUTH_STATUSES and not refused.kind:
             return _not_a_run_error(answer, self.url)
         if answer.status_code == HTTPStatus.UNAUTHORIZED:
@@ -181,15 +182,6 @@ class HttpClient:
                 return LostError(f"{self.url} cannot be reached: there is no such host", sent=False, code="address")
             cause = cause.__context__  # httpcore hides the cause with "from None"
         return LostError(f"nothing answers at {self.url}: no process listens there", sent=False, code="closed")
-
-
-def _error_document(answer: httpx.Response) -> dict[str, Any]:
-    """Return the JSON object in an answer; {} if it has none."""
-    try:
-        document = json.loads(answer.content)
-    except ValueError:
-        return {}
-    return document if isinstance(document, dict) else {}
 
 
 def _not_a_run_error(answer: httpx.Response, url: str) -> RemoteError:

@@ -19,7 +19,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from math import isfinite
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from streamweave_lab.actor import actor
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -361,8 +361,7 @@ class RemoteRun(AnyRun):
     @staticmethod
     async def _await_report(kind: type[T], future: Future[Any]) -> T:  # noqa: ARG004 - for type checkers
         """Return the result of the future. `kind` only tells type checkers which report that is."""
-        report: T = await asyncio.wrap_future(future)
-        return report
+        return cast("T", await asyncio.wrap_future(future))
 
 
 async def _find_next_run(http: HttpClient, ended: weakref.ref[RemoteRun], last: Status) -> RemoteRun | None:

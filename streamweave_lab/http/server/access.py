@@ -228,11 +228,6 @@ def demand_token(token: Token, wrong_tokens: RateLimiter, request: Request) -> N
     raise Problem(401, "token", detail, headers={"WWW-Authenticate": challenge})
 
 
-def request_id(request: Request) -> str:
-    """Return the id of the request: the client's own, or a random one."""
-    return str(request.state.request_id)
-
-
 async def read_body(request: Request, limit: int) -> bytes:
     """Return the body. Raises: Problem 413 as soon as the body turns out to be larger than `limit` bytes."""
     too_large = Problem(

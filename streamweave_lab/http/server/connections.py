@@ -86,6 +86,11 @@ _SCHEME_HINT = {
 """The text to add to the answer to an unreadable request. Often the client has confused http and https."""
 
 
+def _cancel(timer: asyncio.TimerHandle | None) -> None:
+    if timer is not None:
+        timer.cancel()
+
+
 def limited_protocol(limits: Limits, listener: BoundedListener) -> type[asyncio.Protocol]:
     """Return uvicorn's h11 protocol, but within `limits`; on its own it waits for a slow client forever."""
 
@@ -122,8 +127,8 @@ def limited_protocol(limits: Limits, listener: BoundedListener) -> type[asyncio.
             self._read_timer = self.loop.call_later(limits.read_seconds, self._close, _TIMEOUT_ANSWER)
 
         def connection_lost(self, exc: Exception | None) -> None:
-            self._cancel_read_timer()
-            self._cancel_write_timer()
+            _cancel(self._read_timer)
+            _cancel(self._write_timer)
             super().connection_lost(exc)
 
         def data_received(self, data: bytes) -> None:
@@ -131,7 +136,8 @@ def limited_protocol(limits: Limits, listener: BoundedListener) -> type[asyncio.
                 self._read_timer = self.loop.call_later(limits.read_seconds, self._close, _TIMEOUT_ANSWER)
             super().data_received(data)
             if not self._awaits_request():
-                self._cancel_read_timer()
+                _cancel(self._read_timer)
+                self._read_timer = None
 
         def pause_writing(self) -> None:
             super().pause_writing()
@@ -140,7 +146,8 @@ def limited_protocol(limits: Limits, listener: BoundedListener) -> type[asyncio.
 
         def resume_writing(self) -> None:
             super().resume_writing()
-            self._cancel_write_timer()
+            _cancel(self._write_timer)
+            self._write_timer = None
 
         def send_400_response(self, msg: str) -> None:
             super().send_400_response(f"{msg} {_SCHEME_HINT[self.scheme]}")
@@ -179,15 +186,5 @@ def limited_protocol(limits: Limits, listener: BoundedListener) -> type[asyncio.
                 self.loop.call_later(1.0, self.transport.abort)  # in case the client never reads the answer
             else:
                 self.transport.abort()
-
-        def _cancel_read_timer(self) -> None:
-            if self._read_timer is not None:
-                self._read_timer.cancel()
-                self._read_timer = None
-
-        def _cancel_write_timer(self) -> None:
-            if self._write_timer is not None:
-                self._write_timer.cancel()
-                self._write_timer = None
 
     return LimitedProtocol

@@ -37,7 +37,7 @@ from streamweave_lab.engine.verbs.requests import Body
 from streamweave_lab.engine.verbs.table import VerbRow
 from streamweave_lab.http.models import CheckDocument, ClusterDocument
 from streamweave_lab.http.problems import Problem, problem_of, to_json
-from streamweave_lab.http.server.access import Limits, RateLimiter, has_token, read_body, request_id
+from streamweave_lab.http.server.access import Limits, RateLimiter, has_token, read_body
 from streamweave_lab.http.server.event_stream import EventFeed
 from streamweave_lab.http.server.operations import Operation, Operations, ServableRun
 from streamweave_lab.http.server.table_threads import TableThreads
@@ -247,7 +247,7 @@ def _model_response(document: BaseModel | Past) -> Response:
 
 async def events(api: Api, request: Request) -> Response:
     """GET /events: the run's log as Server-Sent Events."""
-    if api.feed.open_streams >= api.limits.streams:
+    if len(api.feed.wakeups) >= api.limits.streams:
         detail = f"{api.limits.streams} clients already read events; end one of them"
         raise Problem(429, "too-many-streams", detail, headers={"Retry-After": "5"})
     last_id = request.headers.get("last-event-id")
@@ -275,7 +275,7 @@ async def answer_from_loop(future: Future[Any], more_seconds: float = 0.0) -> Re
 
 async def plan(api: Api, request: Request) -> Response:
     """GET /plan: the changes that a reload of the configuration would make."""
-    with acting("http", request_id=request_id(request)):  # tells the run who asks
+    with acting("http", request_id=request.state.request_id):  # tells the run who asks
         try:
             return await answer_from_loop(api.run.ask("plan"))
         except Exception as error:
@@ -315,7 +315,7 @@ async def operations(api: Api, _: Request) -> Response:
     api.operations.end_stranded()  # fails those that the ended run will never answer
     status = api.run.status()
     documents = []
-    for each in api.operations:
+    for each in reversed(api.operations.by_id.values()):
         document = each.document(status)
         if each.verb == "tap":  # its result is sample items; encoding many of those would hold up the probes
             document["result"] = None
@@ -347,7 +347,7 @@ async def begin_verb(verb: VerbRow, api: Api, request: Request) -> Response:
     key = _idempotency_key(request)
     parsed = _parse_body(verb.request, await read_body(request, api.limits.body))
     arguments = parsed.arguments(api.default_verify)
-    operation = api.operations.begin(verb.name, arguments, why=parsed.why, request_id=request_id(request), key=key)
+    operation = api.operations.begin(verb.name, arguments, why=parsed.why, request_id=request.state.request_id, key=key)
     has_ended = await operation.wait(max(REFUSAL_SECONDS, wait))
     if operation.problem is not None:
         raise _with_operation(request, operation, operation.problem)

@@ -34,7 +34,7 @@ class EventFeed:
     def __init__(self, run: BasicRun) -> None:
         self.newest_number = int(SYSTEM_CLOCK.wall() * 1e6)  # microseconds, so that a later server counts higher
         self._numbered_events: deque[tuple[int, EventStatus]] = deque(maxlen=MAX_KEPT_EVENTS)
-        self._wakeups: set[asyncio.Event] = set()
+        self.wakeups: set[asyncio.Event] = set()
         """One flag for each open stream. It is set when an event has arrived, or the feed is closed."""
         self._loop: asyncio.AbstractEventLoop | None = None
         """The server's loop; None until the first stream is opened."""
@@ -54,11 +54,6 @@ class EventFeed:
             if id(event) not in earlier_ids:
                 self._append(event)
 
-    @property
-    def open_streams(self) -> int:
-        """Return how many streams are open."""
-        return len(self._wakeups)
-
     def close(self) -> None:
         """End every stream. May be called from any thread."""
         self._closed = True
@@ -69,7 +64,7 @@ class EventFeed:
         """Yield the events after number `after`, then each new one, for `seconds` or until the client leaves."""
         self._loop = asyncio.get_running_loop()
         wakeup = asyncio.Event()
-        self._wakeups.add(wakeup)
+        self.wakeups.add(wakeup)
         after = min(after, self.newest_number)  # a number from the future would hide the next events
         ends_at = self._loop.time() + seconds
         try:
@@ -90,7 +85,7 @@ class EventFeed:
                 if not await is_set_within(min(KEEP_ALIVE_SECONDS, seconds_left), wakeup):
                     yield b": quiet\n\n"
         finally:
-            self._wakeups.discard(wakeup)
+            self.wakeups.discard(wakeup)
 
     def _events_after(self, after: int) -> list[tuple[int, EventStatus]]:
         snapshot = self._numbered_events.copy()  # the run's thread may append meanwhile
@@ -114,7 +109,7 @@ class EventFeed:
                 self._loop.call_soon_threadsafe(self._set_wakeups)
 
     def _set_wakeups(self) -> None:
-        for wakeup in self._wakeups:
+        for wakeup in self.wakeups:
             wakeup.set()
 
 

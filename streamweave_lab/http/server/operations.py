@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -118,16 +117,13 @@ class Operations:
         self._run = run
         self._max_running = max_running
         """The limit for running operations of each verb."""
-        self._by_id: dict[str, Operation] = {}
+        self.by_id: dict[str, Operation] = {}
+        """Oldest first."""
         self._by_key: dict[str, _KeyedRequest] = {}
-
-    def __iter__(self) -> Iterator[Operation]:
-        """Iterate over a copy, newest first."""
-        return iter([*reversed(self._by_id.values())])
 
     def find(self, operation_id: str) -> Operation:
         """Return the operation with this id. Raises: Problem 404."""
-        operation = self._by_id.get(operation_id)
+        operation = self.by_id.get(operation_id)
         if operation is None:
             detail = f"there is no operation {operation_id!r}; GET /operations lists the last {MAX_KEPT}"
             raise Problem(404, "not-found", detail)
@@ -145,10 +141,10 @@ class Operations:
                     f"this Idempotency-Key was used for another request (operation {first.operation_id}); use a new one"
                 )
                 raise Problem(422, "key-used", detail)
-            return self._by_id[first.operation_id]
+            return self.by_id[first.operation_id]
         self.end_stranded()
         # Each verb has its own limit, so that many waiting taps or reloads never prevent a drain.
-        running = [each for each in self._by_id.values() if each.verb == verb and not each.has_ended]
+        running = [each for each in self.by_id.values() if each.verb == verb and not each.has_ended]
         if len(running) >= self._max_running:
             detail = (
                 f"{self._max_running} {verb} operations are running; wait for one to end, GET /operations lists them"
@@ -171,7 +167,7 @@ class Operations:
             future = Future()
             future.set_exception(error)
         operation = Operation(secrets.token_hex(8), verb, asked_at, future)
-        self._by_id[operation.id] = operation
+        self.by_id[operation.id] = operation
         loop = asyncio.get_running_loop()
         future.add_done_callback(lambda _: _end_on(loop, operation))
         if verb == "tap":
@@ -180,12 +176,12 @@ class Operations:
 
     def close(self) -> None:
         """Release every request that waits for an operation."""
-        for operation in self._by_id.values():
+        for operation in self.by_id.values():
             operation.released.set()
 
     def end_stranded(self) -> None:
         """End the operations that can never end themselves, because the run's loop closed before it answered them."""
-        for operation in self._by_id.values():
+        for operation in self.by_id.values():
             if operation.has_ended or not self._run.settled:  # settled: the run has ended completely
                 continue
             run_ended_at = self._run.status().ended_at or 0.0
@@ -196,10 +192,10 @@ class Operations:
 
     def _forget_oldest(self) -> None:
         """Forget the oldest ended operations and their keys, so that at most MAX_KEPT remain if possible."""
-        ended = [operation_id for operation_id, each in self._by_id.items() if each.has_ended]
-        for operation_id in ended[: max(0, len(self._by_id) - MAX_KEPT)]:
-            del self._by_id[operation_id]
-        self._by_key = {key: first for key, first in self._by_key.items() if first.operation_id in self._by_id}
+        ended = [operation_id for operation_id, each in self.by_id.items() if each.has_ended]
+        for operation_id in ended[: max(0, len(self.by_id) - MAX_KEPT)]:
+            del self.by_id[operation_id]
+        self._by_key = {key: first for key, first in self._by_key.items() if first.operation_id in self.by_id}
 
 
 def _end_on(loop: asyncio.AbstractEventLoop, operation: Operation) -> None:

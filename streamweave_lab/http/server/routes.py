@@ -258,7 +258,7 @@ def application(api: Api, hosts: frozenset[str], *, exposed: bool) -> Starlette:
         routes=[Route(each.path, partial(_answer, api, each), methods=[each.method]) for each in TABLE],
         # Guard checks each request against the hosts and the limits, before any handler sees it.
         middleware=[Middleware(Guard, hosts=hosts, limits=api.limits, exposed=exposed)],
-        exception_handlers={Problem: _on_problem, HTTPException: _on_no_route},
+        exception_handlers={HTTPException: _on_no_route},
     )
     app.router.redirect_slashes = False
     return app
@@ -268,22 +268,17 @@ async def _answer(api: Api, endpoint: Endpoint, request: Request) -> Response:
     """Check the token, call the endpoint's handler, and turn every error into a Problem."""
     if endpoint.path not in PROBES:
         await api.wait_for_turn()  # a queue that probes skip, so that they stay fast under load
-    if not endpoint.open:
-        demand_token(api.token, api.wrong_tokens, request)
     try:
+        if not endpoint.open:
+            demand_token(api.token, api.wrong_tokens, request)
         return await endpoint.answer(api, request)
-    except Problem:
-        raise
+    except Problem as problem:
+        return problem_response(problem)
     except ClientDisconnect:
         return Response(status_code=400)  # nobody reads it
     except Exception as error:
         LOG.exception("%s %s", endpoint.method, endpoint.path)
-        raise problem_of(error, endpoint.path) from error
-
-
-async def _on_problem(_: Request, problem: Exception) -> Response:
-    assert isinstance(problem, Problem)  # noqa: S101 - registered for this class only
-    return problem_response(problem)
+        return problem_response(problem_of(error, endpoint.path))
 
 
 async def _on_no_route(request: Request, error: Exception) -> Response:
