@@ -12,7 +12,6 @@ sends late items away. `holds` tells the engine how many items wait.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
 from operator import or_
@@ -183,10 +182,6 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier; with `in_order` the last multiple of `every` that it has passed."""
         return super().frontier_out(frontier) if self._in_order else frontier
-
-    def finished(self) -> None:
-        """Use the items that still wait."""
-        self._advance_to(math.inf)
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""

@@ -297,10 +297,6 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         if self._as_of:
             super().advanced(frontier)
 
-    def finished(self) -> None:
-        """Send the results of the items that still wait."""
-        self._advance_to(math.inf)
-
     # By arrival (`as_of=False`)
 
     def _use_rows(self, batch: Batch) -> None:

@@ -235,10 +235,6 @@ class IntervalJoin(_Join[L, R, P]):
         for port in ("left", "right"):
             self._forget(port, reached)
 
-    def finished(self) -> None:
-        """Send all items that had no match, because none can come any more."""
-        self._advance_to(math.inf)
-
     def _forget(self, port: str, reached: float) -> None:
         """Forget the items that no item from `reached` on can match, and send those that had no match."""
         after = self._bounds[port][1]
@@ -435,10 +431,6 @@ class WindowJoin(_Join[L, R, P]):
             _, end = self._every.bounds(start)
             yield from self._send_window(items, last_instant(end))
             self.holds -= len(items)
-
-    def finished(self) -> None:
-        """Send the pairs of every window that is still open."""
-        self._advance_to(math.inf)
 
     def _send_window(self, items: _WindowItems, time: float) -> Iterator[None]:
         """Send the pairs of one window, and then its unmatched items, all with the event time `time`."""

@@ -12,16 +12,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from math import inf
 from typing import Any
 
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.fields.picking import picker
-from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.combining.holding import HoldingNode
 from streamweave_lab.operators.combining.matching.flat_rows import FlatRows
 from streamweave_lab.operators.combining.matching.keys import JoinKeys, KeyArgument, comparable
 
 
-class JoiningNode(Node):
+class JoiningNode(HoldingNode):
     """Gives a join its `_join_keys` and its `_flat_rows`, which is None without `flat=True`."""
 
     def _key_argument(self, name: str, given: Any, on: Any) -> KeyArgument:
@@ -47,6 +48,10 @@ class JoiningNode(Node):
         is_first_shard = self._placement is None or self._placement.shard == min(self._placement.shards)
         self._join_keys = JoinKeys(self, self._key_arguments, warns=is_first_shard)
         self._flat_rows = self._new_flat_rows()
+
+    def finished(self) -> None:
+        """Send the results of all items that still wait, because no other item can come any more."""
+        self._advance_to(inf)
 
     def _new_flat_rows(self) -> FlatRows | None:
         keys = {port: argument.read for port, argument in self._key_arguments.items()}
