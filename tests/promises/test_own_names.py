@@ -62,7 +62,8 @@ def later_of(kind: type) -> list[str]:
 
 
 def test_the_first_names_are_those_of_the_stored_descriptions():
-    assert first_names().keys() == {*CLASSES, "Committing"}, "a new class needs a line in first_names.txt"
+    names = {kind.__name__ for kind in CLASSES.values()}  # SqliteStore is exported under two
+    assert first_names().keys() == {*names, "Committing"}, "a new class needs a line in first_names.txt"
     for name in CLASSES.keys() & SECOND.keys():
         different = first_of(CLASSES[name]) ^ (SECOND | FIRST)[name]["has"].keys()
         assert [each for each in different if not each.startswith("_")] == [], name
