@@ -1,6 +1,6 @@
 """Collect what happens in the core of a run, for the code around it to act on.
 
-The core only schedules nodes, and does no I/O. So it does not log or end the run itself, but records facts: an event to
+The core only schedules nodes. So it does not log or end the run itself, but records facts: an event to
 report, refused items, a failure. Its host, which owns the event loop, fetches them with `take_facts`. A *turn* is one
 call of a node by the core. *Supervision* is the user's rule to restart a failing node, or to drop its item.
 """

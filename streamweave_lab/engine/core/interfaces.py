@@ -1,6 +1,6 @@
 """The types that the core of a run shares with its node runners and with its host.
 
-The core is the scheduler that gives nodes their turns, one batch at a time. It does no I/O. Its `Host` owns the event
+The core is the scheduler that gives nodes their turns, one batch at a time. Its `Host` owns the event
 loop, calls the core, and gets back a `Fact` for each thing that it must act on. Each node has a runner, which sees the
 core only through the protocol `Turns`; that avoids an import cycle.
 
