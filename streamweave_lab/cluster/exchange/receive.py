@@ -224,6 +224,10 @@ class Receive(Source[Any]):
             return False
         watermarks, senders, items, times = zip(*sorted(rows, key=itemgetter(0))[:room], strict=True)
         output.append(Batch(list(items), all_behind(list(times), watermarks)))
+        # Flow control may stop this shard here, while other shards wait for its watermark to take their next items.
+        if watermarks[-1] > self._frontier:
+            self._frontier = watermarks[-1]
+            output.append(Watermark(self._frontier))
         self.position += len(items)
         for sender, count in Counter[_Sender](senders).items():
             sender.items += count

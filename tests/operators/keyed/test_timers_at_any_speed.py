@@ -157,6 +157,12 @@ def test_behind_a_join_by_event_time_timers_do_not_depend_on_which_source_is_fas
     assert results(run_interleaved(graph, Random(seed))) == results(graph.run_to_end()) != []
 
 
+def test_shards_that_are_full_in_the_middle_of_a_batch_do_not_wait_for_each_other():
+    rows, first, dog = random_rows(1, many=400), Watchdog("first", key="key"), Watchdog("dog", key="key")
+    graph = sw.Graph("job", (replay(rows) >> first >> dog).capacity(8) >> sw.Collect("out"))
+    assert results(Journey().go(graph, Stage(3))) == by_key(watched(watched(from_source(rows, 2))))
+
+
 def test_in_order_shards_find_the_same_late_items_and_measure_them_alike():
     rows = random_rows(1, many=200)
     graph = job(replay(rows), kind=InOrder)
@@ -200,6 +206,7 @@ def test_columns_give_the_same_timers():
     rows = random_rows(2)
     run = job(replay(pyarrow.Table.from_pylist(rows)), odd()).run_to_end()
     assert "odd" in run.core.columns.on_columns
+    assert repr(results(run)) == repr(results(job(replay(rows), odd()).run_to_end()))  # also 7 is not 7.0
     assert results(run) == by_key(watched(only_odd(from_source(rows, 2))))
 
 

@@ -59,6 +59,9 @@ class ColumnWatermarker(Watermarker):
         """Yield the batches and watermarks for columns whose event times are `seconds`."""
         # Minus infinity if a split of the source has no event time yet, and so holds the watermark back.
         batch_newest = min(seconds.max().item(), self.time_cap)
+        if self.marks_all and self.newest == -inf < batch_newest and len(seconds) > 1:
+            # The first row goes alone. Its infinite watermark would turn those of the others from ints into floats.
+            return chain.from_iterable(map(self._stamp_columns, (items[:1], items[1:]), (seconds[:1], seconds[1:])))
         times: Any = Times(seconds)
         # Each row carries the watermark before it: for timers, or if that passes the end of a window that needs no cut.
         if self.marks_all:
@@ -84,7 +87,7 @@ class ColumnWatermarker(Watermarker):
 
     def _watermarks_before(self, seconds: Array) -> Array:
         """Return the watermark before each row."""
-        newest_before_row = np.concatenate(([-inf], self._newest_up_to(seconds)[:-1]))
+        newest_before_row = np.concatenate(([self.newest], self._newest_up_to(seconds)[:-1]))
         return np.maximum(newest_before_row, self.newest) - self._lag
 
     def _newest_up_to(self, seconds: Array) -> Array:
