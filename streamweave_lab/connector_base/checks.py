@@ -8,6 +8,7 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from streamweave_lab.connector_base.output_paths import check_mode_and_limits
 from streamweave_lab.errors import GraphError
 
 if TYPE_CHECKING:
@@ -56,8 +57,7 @@ def check_table(node: Node, columns: Mapping[str, str] | None, key: Sequence[str
 
     Raises: GraphError if `mode` is unknown, `columns` is empty, or a name in `key` is not in `columns`.
     """
-    if mode not in ("new", "append", "replace"):
-        raise GraphError(f'{node!r}: mode must be "new", "append" or "replace", not {mode!r}')
+    check_mode_and_limits(node, mode)
     if columns is not None:
         if not columns:
             raise GraphError(f"{node!r}: columns must name at least one column")

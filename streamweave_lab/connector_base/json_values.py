@@ -135,6 +135,3 @@ def to_json_line(value: Any, *, allow_nan: bool = False, base64: bool = False) -
     with suppress(RecursionError):  # leave a very deep value to the encoder, which also names a cycle as such
         value = to_jsonable(value, base64=base64)
     return _encode_with_nan(value) if allow_nan else _encode(value)
-
-
-__all__ = ["fields_of", "to_json_line", "to_jsonable", "values_of", "with_types"]

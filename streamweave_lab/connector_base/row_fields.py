@@ -9,8 +9,9 @@ from typing import Any
 from pydantic import BaseModel
 from typing_extensions import is_typeddict
 
-from streamweave_lab.connector_base.json_values import fields_of, to_json_line, to_jsonable
+from streamweave_lab.connector_base.json_values import to_json_line, to_jsonable
 from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.items.item_fields import fields_of
 from streamweave_lab.typehints import annotations_of
 
 

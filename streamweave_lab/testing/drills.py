@@ -13,13 +13,13 @@ which the engine lets it work.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Literal, TypeVar, get_args
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine.replacing.replace_run import on_loop_of
 from streamweave_lab.errors import DrillRefusedError, IllegalMoveError
 from streamweave_lab.testing.faults import FAULTS, Fault
 
@@ -163,15 +163,7 @@ def _check_request(run: LocalRun, kind: Kind, node: str | None, seconds: float, 
 
 def _on_loop(run: LocalRun, action: Callable[[], T]) -> T:
     """Call `action` on the run's event loop, and return its result."""
-    try:
-        current = asyncio.get_running_loop()
-    except RuntimeError:
-        current = None
     # A run that has not started, or has ended (`settled`), may have no loop to do it.
-    if run.loop is None or run.settled or run.loop is current:
+    if run.loop is None or run.settled:
         return action()
-
-    async def call_on_loop() -> T:
-        return action()
-
-    return asyncio.run_coroutine_threadsafe(call_on_loop(), run.loop).result()
+    return on_loop_of(run, action).result()

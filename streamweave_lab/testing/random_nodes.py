@@ -133,13 +133,12 @@ class ReplayedGrains(Replay[Grain]):
 class StreamedGrains(AsyncSource[Grain]):
     """Like ReplayedGrains, but as an asynchronous source."""
 
-    def __init__(self, vertex: Vertex, notes: Notes) -> None:
+    def __init__(self, vertex: Vertex) -> None:
         super().__init__(vertex.name)
         self.time = _time_of(vertex)
         self.lag = vertex.lag
         self.idle_after = vertex.idle_after
         self._vertex = vertex
-        self._notes = notes
 
     def configure(self, config: Config) -> None:
         """Accept any Version."""
@@ -245,7 +244,7 @@ def _unwrap(failure: Failure[Grain]) -> Grain:
 
 
 _NODE_FACTORIES: dict[str, Callable[[Vertex, Notes], Node]] = {
-    "source": lambda vertex, notes: StreamedGrains(vertex, notes) if vertex.streamed else ReplayedGrains(vertex, notes),
+    "source": lambda vertex, notes: StreamedGrains(vertex) if vertex.streamed else ReplayedGrains(vertex, notes),
     "map": lambda vertex, notes: Map(
         vertex.name, _noting(notes, lambda grain: _with_value(grain, grain.value * 3 + vertex.number)), config=Version
     ),

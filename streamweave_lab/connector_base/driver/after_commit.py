@@ -129,7 +129,7 @@ class AfterCommit(Driver):
     @property
     def is_busy(self) -> bool:
         """Whether rows are being written, or the sink is full."""
-        is_writing = self._write_began_at < inf  # it is infinity between writes
+        is_writing = self.writing_since < inf  # it is infinity between writes
         return is_writing or not self.has_room
 
     @property

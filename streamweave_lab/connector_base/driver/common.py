@@ -90,8 +90,8 @@ class Driver(ABC):
         self._count_lock = Lock()
         self._secured_end = 0
         """The rows before this number are written or in a checkpoint, so a stop would not lose them."""
-        self._write_began_at = inf
-        """Infinity unless the thread is writing."""
+        self.writing_since = inf
+        """When the write began that is under way in the sink's thread; infinity if there is none."""
         self._thread_seconds = 0.0
         """The total time of the thread's finished writes."""
         self.closing: Future[None] | None = None
@@ -294,14 +294,9 @@ class Driver(ABC):
         """Whether the sink takes more items."""
         return len(self._waiting.rows) < MAX_WAITING_ROWS and not self.holds_items
 
-    @property
-    def writing_since(self) -> float:
-        """When the write began that is under way in the sink's thread; infinity if there is none."""
-        return self._write_began_at
-
     def seconds_in_thread(self) -> float:
         """Return for how long the sink's thread has written."""
-        return self._thread_seconds + max(0.0, SYSTEM_CLOCK.now() - self._write_began_at)
+        return self._thread_seconds + max(0.0, SYSTEM_CLOCK.now() - self.writing_since)
 
     # --- Writing ---
 
@@ -317,14 +312,14 @@ class Driver(ABC):
         """Write rows, measure the time, and queue the result for `_process_results`. From any thread."""
         began = SYSTEM_CLOCK.now()
         if self.writes_in_thread:
-            self._write_began_at = began
+            self.writing_since = began
         try:
             written = self._write_to_destination(pending)
         finally:
             seconds = SYSTEM_CLOCK.now() - began
             if self.writes_in_thread:
                 self._thread_seconds += seconds
-                self._write_began_at = inf
+                self.writing_since = inf
         if self.writes_in_thread:
             self._count_as_written(pending.end)
         self._results.append(_WriteResult(pending.end, written, len(pending.rows), seconds))

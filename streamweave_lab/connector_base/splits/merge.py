@@ -35,7 +35,8 @@ class Merge:
         """The items of split number n have the indexes from `_bounds[n]` to before `_bounds[n + 1]`."""
         self.left = self._bounds[-1]
         """How many items were not taken yet."""
-        self._taken_count = 0
+        self.sent = 0
+        """How many items were taken."""
         self._pick_last: Any = None
         """A function that picks the values for the last `take` from `_items` or `_times`."""
         self._items = self._concatenate_items(parts)
@@ -61,7 +62,7 @@ class Merge:
 
     def _taken_indexes(self) -> Sequence[int]:
         """Return the indexes of the items that were taken, in ascending order."""
-        indexes = self._order[: self._taken_count]
+        indexes = self._order[: self.sent]
         return indexes if isinstance(indexes, range) else sorted(indexes)
 
     @property
@@ -69,24 +70,19 @@ class Merge:
         """The key of the next item, or of the last if all were taken. No later item of these splits has a lower one."""
         if not self._keys:  # the merge is empty, or its source has no event times
             return inf
-        position = self._taken_count if self.left else -1
+        position = self.sent if self.left else -1
         return self._keys[self._order[position]]
-
-    @property
-    def sent(self) -> int:
-        """How many items were taken."""
-        return self._taken_count
 
     @property
     def last_key(self) -> float:
         """The key of the last item that was taken."""
-        return self._keys[self._order[self._taken_count - 1]]
+        return self._keys[self._order[self.sent - 1]]
 
     def take(self, limit: int) -> list[Any]:
         """Return the next items, at most `limit`."""
-        indexes = self._order[self._taken_count : self._taken_count + limit]
+        indexes = self._order[self.sent : self.sent + limit]
         count = len(indexes)
-        self._taken_count += count
+        self.sent += count
         self.left -= count
         # An itemgetter picks all entries in one call, which is much faster than a loop.
         if not indexes:

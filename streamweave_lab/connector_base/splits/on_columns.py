@@ -145,7 +145,7 @@ def _convert_to_rows(parts: _Parts) -> Steps[None]:
 class _PieceByPiece(Merge):
     """A merge of lists and Columns that are in the right order already. `take` returns a slice of one of them.
 
-    As in the base class, `_taken_count` and `left` count the items, and `_pick_last` finds the last ones' event times.
+    As in the base class, `sent` and `left` count the items, and `_pick_last` finds the last ones' event times.
     """
 
     def __init__(self, parts: _Parts, pieces: Sequence[Sequence[Any]]) -> None:
@@ -161,8 +161,8 @@ class _PieceByPiece(Merge):
         piece = self._pieces.popleft()
         if len(piece) > limit:
             self._pieces.appendleft(piece[limit:])
-        start, count = self._taken_count, min(limit, len(piece))
-        self._taken_count = start + count
+        start, count = self.sent, min(limit, len(piece))
+        self.sent = start + count
         self.left -= count
         self._pick_last = itemgetter(slice(start, start + count))
         return piece[:count]
@@ -181,7 +181,7 @@ class _Interleaved(_PieceByPiece):
 
     def _taken_indexes(self) -> Any:
         """Return the indexes of the items that were taken so far, ascending."""
-        return np.sort(self._order[: self._taken_count])
+        return np.sort(self._order[: self.sent])
 
     def last_times(self) -> None:
         return None  # the engine takes them from the columns

@@ -348,6 +348,3 @@ def _strings_in(value: Any) -> Iterator[str]:
     elif isinstance(value, list | tuple):
         for each in value:
             yield from _strings_in(each)
-
-
-__all__ = ["Url", "is_hidden", "is_url", "warn_nobody"]

@@ -214,6 +214,3 @@ def _read_long_duration(value: Any) -> Any:
     """Read a duration of 365 days or more as pydantic writes it, which msgspec refuses."""
     has_years = type(value) is str and _WITH_YEARS.fullmatch(value)
     return TypeAdapter(timedelta).validate_python(value) if has_years else value
-
-
-__all__ = ["Adapters", "members_of", "takes_none"]

@@ -184,6 +184,3 @@ def _with_zeros_for_digits(text: str | bytes, without: bytes) -> bytes:
     Long numbers can then be found by searching for a fixed text, which is faster than a pattern.
     """
     return (text.encode(errors="replace") if isinstance(text, str) else text).translate(_DIGITS_TO_ZEROS, without)
-
-
-__all__ = ["ERRORS", "JSONRows"]

@@ -87,7 +87,7 @@ class LineFormat:
 def _exact_encoding(sample: bytes, given: str | None) -> str:
     """Return an encoding in which decoding can begin at any line: "utf-16-le" for "utf-16", "utf-8" for "utf-8-sig"."""
     with_mark = [name for name in _WIDE if sample.startswith("\ufeff".encode(name))]
-    encoding = given or (with_mark[0] if with_mark else detect_encoding(sample))
+    encoding = given or detect_encoding(sample)
     name = codecs.lookup(encoding).name
     if name in ("utf-16", "utf-32"):
         is_big_endian = f"{name}-be" in with_mark or sample.startswith(b"\0")  # ASCII begins with a zero byte there

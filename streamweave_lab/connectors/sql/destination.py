@@ -25,10 +25,11 @@ from typing import Any, Generic, Protocol, TypeVar
 from uuid import UUID, uuid4
 
 from streamweave_lab.connector_base.destination import Pending, Written, begun_anew
-from streamweave_lab.connector_base.json_values import fields_of, values_of, with_types
+from streamweave_lab.connector_base.json_values import values_of, with_types
 from streamweave_lab.connector_base.lineage import GivenUp, TakenBack
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.fields.fields import warn_of_hidden_fields
+from streamweave_lab.graph.items.item_fields import fields_of
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
 from streamweave_lab.state.stores.database import Database
 

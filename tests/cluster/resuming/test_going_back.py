@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from hashlib import sha256
+
 import pytest
 from click.testing import CliRunner
 
@@ -9,7 +11,7 @@ import streamweave_lab as sw
 from streamweave_lab.cli.main import main
 from streamweave_lab.cluster.resuming import backups
 from streamweave_lab.cluster.resuming.copies import delete_copy
-from streamweave_lab.connectors.files.write.lines.lengths import cut_back, lengths_of
+from streamweave_lab.connectors.files.write.lines.lengths import cut_back
 from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
 from streamweave_lab.errors import StateError
 from tests.cluster.resuming.words import ask, said, wait_until
@@ -69,7 +71,7 @@ def test_workers_go_back_to_a_savepoint_of_one_loop(site):
 def test_a_file_that_was_replaced_since_the_savepoint_is_not_cut(tmp_path):
     old, new = tmp_path / "old", tmp_path / "new"
     old.write_text("a\n")
-    lengths = lengths_of([old])
+    lengths = {old.name: [old.stat().st_size, sha256(old.read_bytes()).hexdigest()]}
     old.write_text("b\nc\n")
     new.write_text("d\n")
     assert cut_back([new, old], lengths) == (0, old)

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.connectors.files.byte_input import NOTHING_READ, Fingerprint, LocalInput
-from streamweave_lab.connectors.files.follow.rotated_names import age_order, log_of
+from streamweave_lab.connectors.files.follow.rotated_names import age_order, log_of, uncompressed_name
 from streamweave_lab.connectors.files.read.text_reader import state_at_last_sent
 
 if TYPE_CHECKING:
@@ -69,6 +69,11 @@ class Entry(NamedTuple):
     def has_other_name(self) -> bool:
         """Whether its name is no rotated name of its log, so that only its inode or a link ties it to that log."""
         return log_of(self.name) != self.log
+
+    @property
+    def has_compressed_name(self) -> bool:
+        """Whether its name ends in a suffix such as .gz."""
+        return uncompressed_name(self.name) != self.name
 
     def open(self, root: Path, *, is_pooled: bool = False) -> LocalInput:
         """Open the file. A pooled file may be closed between two reads.

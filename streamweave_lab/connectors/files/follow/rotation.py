@@ -128,14 +128,14 @@ class Matching:
 
     def _inode_has_content(self, track: Track, entry: Entry) -> Steps[bool]:
         """Return whether `entry`, which has the inode of a track without an open file, has the track's content."""
-        is_archived = track.is_rotated or _has_compressed_name(entry)
+        is_archived = track.is_rotated or entry.has_compressed_name
         if entry.stamp == track.entry.stamp and (track.is_checked or is_archived):
             return True  # the file is unchanged, and this run has compared its content or it is an old one
         if track.is_rotated and entry.name == entry.log:
             return False  # rotated content never becomes the current file again
         if track.is_rotated and track.text and entry.modified != track.entry.modified:
             return False  # a new file may have the inode and the same header, so the content decides among all tracks
-        if _has_compressed_name(entry) and entry.name != track.entry.name:
+        if entry.has_compressed_name and entry.name != track.entry.name:
             return False  # compression makes a new file
         if entry.modified != track.entry.modified and entry.log != track.entry.log:
             return False  # a file of another log has got the inode
@@ -160,7 +160,7 @@ class Matching:
         if current is entry or not is_at_risk:
             return False
         is_unchanged = (entry.size, entry.modified) == (track.entry.size, track.entry.modified)
-        if is_unchanged or _has_compressed_name(entry):
+        if is_unchanged or entry.has_compressed_name:
             return False
         return (yield from self._is_prefix_of(entry, current))
 
@@ -341,10 +341,6 @@ class Matching:
                 known = track.fingerprint
                 if (yield from self.difference(known, entry)):
                     raise MovedMeanwhileError
-
-
-def _has_compressed_name(entry: Entry) -> bool:
-    return uncompressed_name(entry.name) != entry.name
 
 
 def _skip_readable(file: LocalInput, offset: int) -> Steps[None]:

@@ -16,7 +16,6 @@ _DEFAULT_BYTES_PER_ITEM = 100
 """A guess, until an item has been read."""
 _COMPRESSION_RATIO = 8
 """About how many bytes of text a compressed byte holds."""
-_COMPRESSED_SUFFIXES = (".gz", ".bz2", ".xz", ".zst", ".zip")
 
 
 def unread_items(tracks: Sequence[Track], listed: Iterable[Entry]) -> float:
@@ -48,4 +47,4 @@ def _unread_bytes(track: Track, entry: Entry) -> int:
 
 def _text_bytes(entry: Entry) -> int:
     """Return the size of a file; for a compressed one, a guess of its unpacked size."""
-    return entry.size * _COMPRESSION_RATIO if entry.name.endswith(_COMPRESSED_SUFFIXES) else entry.size
+    return entry.size * _COMPRESSION_RATIO if entry.has_compressed_name else entry.size

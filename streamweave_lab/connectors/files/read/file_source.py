@@ -20,7 +20,7 @@ from streamweave_lab.connectors.files.read.source_base import FileSourceBase
 from streamweave_lab.connectors.files.read.text_file import TextFile
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.formats.line_format import is_supported
-from streamweave_lab.connectors.formats.text_parser import BadText, TextParser
+from streamweave_lab.connectors.formats.text_parser import TextParser
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Failure
@@ -138,6 +138,3 @@ class FileSource(FileSourceBase[T], Generic[T]):
     def migrate(self, state: Any, version: int) -> Any:
         """Return the state as it is: `restore` reads all versions."""
         return state
-
-
-__all__ = ["BadText", "FileSource"]

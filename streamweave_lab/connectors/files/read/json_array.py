@@ -386,6 +386,3 @@ class _Document:
             f"{self._name} is cut off after {self._elements_read:,} elements, or a quote or bracket there is not "
             f"closed; wait until it is written, or repair it"
         )
-
-
-__all__ = ["JSONArray"]

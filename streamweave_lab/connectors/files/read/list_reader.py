@@ -18,11 +18,11 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from streamweave_lab.connector_base.own_thread import OwnThread
 from streamweave_lab.connectors.files.byte_input import THREAD_POLL_SECONDS
 from streamweave_lab.connectors.files.input_size import FileSize, InputSize
 from streamweave_lab.connectors.files.read.reader import other_file_error, result_of
 from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader, state_at_last_sent
+from streamweave_lab.threads import in_thread
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.split import Split, Steps
@@ -165,9 +165,7 @@ class ListReader(TextReader):
             yield 0
             return listing
         yield THREAD_POLL_SECONDS  # the network is first asked in a poll, when it is known whether the run resumes
-        thread = OwnThread("streamweave-read-ahead")
-        thread.release()  # the thread ends as soon as it has no work
-        listing = yield from result_of(thread.submit(self._find))
+        listing = yield from result_of(in_thread(self._find, "streamweave-read-ahead"))
         self._files.check_found(listing)
         return listing
 

@@ -425,6 +425,3 @@ def _is_address(text: str) -> bool:
 def _unescaped(text: str | None) -> str | None:
     r"""Undo \" and \\. Escapes such as \x16 stay, because they may stand for bytes that are not text."""
     return re.sub(r'\\(["\\])', r"\1", text) if text and "\\" in text else _none_if_dash(text)
-
-
-__all__ = ["AccessLog", "Logfmt", "Syslog"]

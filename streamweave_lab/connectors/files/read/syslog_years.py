@@ -157,6 +157,3 @@ def _guess_first_month(files: list[_File], former_first_month: int | None) -> in
         return max((each.month - first_month) % 12 + each.further_months for each in files)
 
     return min(months, key=lambda first_month: (length(first_month), first_month != former_first_month))
-
-
-__all__ = ["LogYears"]

@@ -71,8 +71,8 @@ class TextFile:
         self._backoff_blocks = 0
         """For how many further blocks no columns will be tried after the next failure."""
         self._unparsed = bytearray()
-        self._offset = 0
-        """How many bytes of the file come before `_unparsed`."""
+        self.parsed_bytes = 0
+        """How many bytes of the file come before `_unparsed`, after unpacking and also before a resume."""
         self._line = 0
         """How many lines those bytes have."""
         self._parsed_lines = 0
@@ -131,17 +131,12 @@ class TextFile:
 
     @property
     def _tries_columns(self) -> bool:
-        return self.parser.gives_columns and self._offset >= self._rows_until and not self.ready
+        return self.parser.gives_columns and self.parsed_bytes >= self._rows_until and not self.ready
 
     @property
     def bytes_in_a_line(self) -> float:
         """How long its lines have been on average; a guess before the first."""
-        return self._offset / self._line if self._line else 16
-
-    @property
-    def parsed_bytes(self) -> int:
-        """How many bytes were parsed, after unpacking and also before a resume."""
-        return self._offset
+        return self.parsed_bytes / self._line if self._line else 16
 
     @property
     def unparsed_bytes(self) -> int:
@@ -170,7 +165,7 @@ class TextFile:
 
     def items_to_come(self, size: FileSize) -> float | None:
         """Return about how many items are in the part of the file that has not been parsed."""
-        lines = size.lines_after(self._offset, self._line)
+        lines = size.lines_after(self.parsed_bytes, self._line)
         return None if lines is None else lines * self._items_in_a_line
 
     @property
@@ -208,11 +203,11 @@ class TextFile:
         """
         if self._format is not None or self._unparsed:  # the text has begun
             return chunk
-        if not self._offset and not chunk.startswith(bytes(4)):  # fewer zeros may be part of UTF-16 or UTF-32
+        if not self.parsed_bytes and not chunk.startswith(bytes(4)):  # fewer zeros may be part of UTF-16 or UTF-32
             return chunk
         rest = chunk.lstrip(b"\0")
-        self._offset += len(chunk) - len(rest)
-        self._resume_point = {"offset": self._offset, "line": 0}
+        self.parsed_bytes += len(chunk) - len(rest)
+        self._resume_point = {"offset": self.parsed_bytes, "line": 0}
         return rest
 
     def parse_whole_lines(self) -> None:
@@ -250,11 +245,11 @@ class TextFile:
             self.has_lines_left = False
             if not self._parse(len(self._unparsed), as_columns=True):
                 self._parse(len(self._unparsed))
-        if self._format is None or (self._offset, ended) in self._flushes:  # not begun, or flushed here already
+        if self._format is None or (self.parsed_bytes, ended) in self._flushes:  # not begun, or flushed here already
             return
         if not ended and not self.parser.in_record:  # the parser holds nothing
             return
-        self._flushes.append((self._offset, ended))
+        self._flushes.append((self.parsed_bytes, ended))
         self._add_items(self.parser.end if ended else self.parser.quiet)
 
     def begin(self, *, complete: bool) -> None:
@@ -278,7 +273,7 @@ class TextFile:
             return False
         self._move_resume_point()
         data = bytes(memoryview(self._unparsed)[:length])
-        block = self._format.block(data, is_first=not self._offset)  # the same lines, each ending in "\n"
+        block = self._format.block(data, is_first=not self.parsed_bytes)  # the same lines, each ending in "\n"
         # Drop a line end that belongs to the last line of the previous block.
         if self._after_cr and data[:4].lstrip(b"\0").startswith(b"\n"):  # in UTF-16/32, zeros may precede the LF
             block = block.removeprefix(b"\n")
@@ -291,7 +286,7 @@ class TextFile:
         elif block:
             self._add_items(self.parser.parse_bytes, block, self._line + 1)
         del self._unparsed[:length]
-        self._offset += length
+        self.parsed_bytes += length
         lines = len(block) - len(block.replace(b"\n", b""))  # faster than `count`
         self._line += lines
         self._parsed_lines += lines
@@ -305,7 +300,7 @@ class TextFile:
             columns = self.parser.parse_columns(block, self._line + 1)
         except NeedsRows as reason:
             self.on_row_fallback(str(reason))
-            self._rows_until = self._offset + length * (1 + self._backoff_blocks)
+            self._rows_until = self.parsed_bytes + length * (1 + self._backoff_blocks)
             self._backoff_blocks = min(2 * self._backoff_blocks + 1, _LONGEST_PAUSE)
             return None
         if columns is not None:
@@ -333,7 +328,7 @@ class TextFile:
         self._taken = self._items_to_skip  # 0, unless items after this point were sent before a resume
         self._flushes = []
         self._resume_point = {
-            "offset": self._offset,
+            "offset": self.parsed_bytes,
             "line": self._line,
             "format": [self._format.encoding, self._format.cr],
             "after_cr": self._after_cr,
@@ -358,17 +353,17 @@ class TextFile:
             encoding = self._given_encoding or "utf-8"
             state = {"format": [encoding], "encoding": encoding, "parser": {"columns": state["columns"]}, **state}
         self._resume_point = state
-        self._offset = state["offset"]
+        self.parsed_bytes = state["offset"]
         self._line = state["line"]
         self._taken = self._items_to_skip = state["taken"]
         self._flushes = [(offset, ended) for offset, ended in state.get("flushes", ())]
         self._fingerprint = Fingerprint(state["read"], state["head"], state.get("tail"))
-        self._must_replay = self._offset < state["read"]  # "read" is how many bytes had been read
+        self._must_replay = self.parsed_bytes < state["read"]  # "read" is how many bytes had been read
         lacks_header = "columns" in state and state["columns"] is None
-        if lacks_header and self._offset and not self._line:
+        if lacks_header and self.parsed_bytes and not self._line:
             # Version 1 forgot the header and the lines of a short followed file while it waited for more.
-            self._warm_up_bytes = self._offset
-            self._offset = 0
+            self._warm_up_bytes = self.parsed_bytes
+            self.parsed_bytes = 0
             self._must_replay = True
         if "format" in state:
             self._format = LineFormat(*state["format"])
@@ -384,7 +379,7 @@ class TextFile:
         """
         known = self.fingerprint
         replay_bytes = bytearray()
-        yield from file.skip_to(self._offset if self._must_replay else known.read)
+        yield from file.skip_to(self.parsed_bytes if self._must_replay else known.read)
         yield from file.read_to(known.read, replay_bytes)
         if difference := known.difference(file.fingerprint):
             return difference
@@ -402,7 +397,7 @@ class TextFile:
         self.ready = []
         self._items_to_skip = skip
         for offset, ended in self._flushes:
-            self._parse(offset - self._offset)
+            self._parse(offset - self.parsed_bytes)
             self._add_items(self.parser.end if ended else self.parser.quiet)
         if self._format is not None:
             self.parse_whole_lines()

@@ -120,6 +120,3 @@ def _has_nanoseconds(column: Any) -> bool:
     """Return whether some value is finer than a microsecond, which only pandas can hold."""
     ticks = numbers_of(column.drop_null() if column.null_count else column, "int64")
     return bool((ticks // 1000 * 1000 != ticks).any())
-
-
-__all__ = ["doubt_about", "is_always_readable"]

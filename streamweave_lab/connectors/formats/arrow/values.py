@@ -136,6 +136,3 @@ def leaves(column: Any) -> Iterator[Any]:
         yield from leaves(column.flatten())
     else:
         yield column
-
-
-__all__ = ["Values", "fields_in", "int96_has_nanoseconds", "int96_values", "leaves", "values_for"]

@@ -206,6 +206,3 @@ def _take(values: Any, rows: Any) -> Any:
 def _integers(numbers: Any) -> Any:
     """Return an Arrow array of int64. `pa.array` would import pandas."""
     return pa.Array.from_buffers(pa.int64(), len(numbers), [None, pa.py_buffer(np.asarray(numbers, np.int64))])
-
-
-__all__ = ["ColumnarBlocks"]

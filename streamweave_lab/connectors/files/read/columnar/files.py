@@ -381,6 +381,3 @@ def _explain_damage(content: Content) -> Iterator[None]:
         raise OSError(
             f"{content.name} cannot be read: {str(error).strip()}; if it is damaged, copy it again"
         ) from error
-
-
-__all__ = ["Batch", "ColumnarFile", "open_arrow", "open_parquet"]

@@ -127,6 +127,3 @@ class ColumnarRows:
 
 def _by_name(batch: Any) -> dict[str, Any]:
     return dict(zip(unique_names(batch.schema.names), batch.columns, strict=True))
-
-
-__all__ = ["Column", "ColumnarRows"]

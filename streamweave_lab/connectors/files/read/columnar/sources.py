@@ -4,7 +4,7 @@ Both share `_ColumnarSource`, which chooses the columns of each file and applies
 open a file. The files of a folder may have different columns. pyarrow is an optional package, so the modules that need
 it are imported inside functions.
 
-From the base classes come `_has_several` (whether `path` may mean several files), `_list` (all files by name),
+From the base classes come `_has_several` (whether `path` may mean several files), `_files` (which lists them),
 `_findings` (facts about the files, which checkpoints save) and `_columns_wanted` (None unless the engine wants arrays).
 A `Content` gives access to one file.
 """
@@ -155,10 +155,10 @@ class _ColumnarSource(RecordSource, GivesColumns):
             each: True for each in wanted if each in file_columns
         }
         if sought := {each for each in lacking if each not in is_in_some_file}:
-            place_by_name = self._list() if self._has_several else {}
-            for other, place in reversed(place_by_name.items()):  # new columns are likeliest in the last files
-                if sought and other != name:
-                    content = Content(place)
+            file_by_name = self._files.find().files if self._has_several else {}
+            for other in reversed(file_by_name.values()):  # new columns are likeliest in the last files
+                if sought and other.name != name:
+                    content = Content(other.place)
                     # An unreadable file is reported when its own rows are read.
                     with suppress(OSError, ValueError), self._open(content, stop) as file:
                         present = sought.intersection(_rows_of(file, content).names)
@@ -209,6 +209,3 @@ def _rows_of(file: ColumnarFile, content: Content) -> ColumnarRows:
     from streamweave_lab.connectors.files.read.columnar.rows import ColumnarRows
 
     return ColumnarRows(file, content)
-
-
-__all__ = ["Arrow", "Parquet"]

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Mapping
 from datetime import datetime
-from pathlib import Path
 from threading import Event
 from typing import Any
 
@@ -19,7 +18,6 @@ from streamweave_lab.connectors.files.read.reader import Reader
 from streamweave_lab.connectors.files.read.records.batches import Records
 from streamweave_lab.connectors.files.read.records.reader import RecordReader
 from streamweave_lab.connectors.files.read.source_base import FileSourceBase
-from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
@@ -62,10 +60,6 @@ class RecordSource(FileSourceBase[Any]):
                 f"{self!r}: follow= waits for new files, and {self.path} is one; give a folder or a pattern"
             )
 
-    def _list(self) -> dict[str, Path | Url]:
-        """Return the location of each file by its name, for all shards. This may wait for the network."""
-        return {name: file.place for name, file in self._files.find().files.items()}
-
     def _new_reader(self, files: FileSet, splits: Splits) -> Reader:
         """Return a reader of these files. It notes what it detects, such as an encoding, in `_findings`."""
         return RecordReader(files, splits, self._findings, self._records)
@@ -80,6 +74,3 @@ class RecordSource(FileSourceBase[Any]):
         Raises: CutOffError if the file ends too early.
         """
         raise NotImplementedError
-
-
-__all__ = ["RecordSource"]

@@ -1,29 +1,22 @@
 """Truncate the files of a JSONLinesFile to the lengths that an old savepoint has recorded.
 
 Earlier releases saved `{file name: [size, checksum]}` in the savepoint of a cluster. A rollback to such a savepoint
-calls `cut_back`; `lengths_of` makes that format, for tests. After a crash, `cut_back` can simply be called again.
+calls `cut_back`. After a crash, `cut_back` can simply be called again.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Mapping, Sequence
-from functools import partial
+from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
+from streamweave_lab.connectors.files.write.lines.moved_files import count_lines
 from streamweave_lab.state.system_files import sync_folder
 
 _TAIL = 4096
 """The checksum covers this many bytes before the recorded size. It shows whether a file is still the same one."""
-_CHUNK_BYTES = 1 << 20
-
-
-def lengths_of(files: Iterable[Path]) -> dict[str, Any]:
-    """Return for the name of each file its size, and a checksum of its end."""
-    sizes = {file: file.stat().st_size for file in files}
-    return {file.name: [size, _checksum_before(file, size)] for file, size in sizes.items()}
 
 
 def cut_back(files: Sequence[Path], lengths: Mapping[str, Any]) -> tuple[int, Path | None]:
@@ -40,9 +33,8 @@ def cut_back(files: Sequence[Path], lengths: Mapping[str, Any]) -> tuple[int, Pa
     removed = 0
     for file in files:
         size = lengths[file.name][0] if file.name in lengths else 0
+        removed += count_lines(file, size).lines
         with file.open("r+b") as opened:
-            opened.seek(size)
-            removed += sum(chunk.count(b"\n") for chunk in iter(partial(opened.read, _CHUNK_BYTES), b""))
             opened.truncate(size)
             os.fsync(opened.fileno())
         if file.name not in lengths:
