@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import replace
 
 from streamweave_lab.cluster.exchange import Reading
 from streamweave_lab.cluster.exchange.blocks import Block
 from streamweave_lab.cluster.moving import SavedRun, UnreadBlock, layout_of
 from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.cluster.shard.commit import Unread, readings_from
 from streamweave_lab.cluster.shard.writer import Commit, StaleShardError
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.state.store import Info
@@ -35,18 +35,8 @@ class MemoryLog:
         """Called after each commit."""
         self._blocks: dict[tuple[str, int], dict[int, list[Block]]] = {}
         """The unread blocks by edge and sender, and then by receiver."""
-        self._stopped: dict[tuple[int, str], set[int]] = {}
-        """By run and edge: the receivers that need no more items."""
-
-    @classmethod
-    def continuing(cls, saved: SavedRun, run: int) -> MemoryLog:
-        """Return a log from which the run with this number resumes. `saved` must fit the plan of that run."""
-        log = cls()
-        log.run = run
-        log.newest = {shard: (1, dict(snapshots)) for shard, snapshots in saved.snapshots.items()}
-        for edge, sender, receiver, block in saved.blocks:
-            log._blocks.setdefault((edge, sender), {}).setdefault(receiver, []).append(block)
-        return log
+        self._stopped: dict[int, set[tuple[str, int]]] = {}
+        """By run: pairs of an edge and a receiver that needs no more items on it."""
 
     def saved(self, plan: SpreadPlan) -> SavedRun:
         """Return what the shards of a plan have committed. That is consistent at any moment."""
@@ -77,7 +67,7 @@ class MemoryLog:
         for edge, receiver, block in commit.blocks:  # in one process, receivers need no encoded `data`
             self._blocks.setdefault((edge, shard), {}).setdefault(receiver, []).append(block._replace(data=b""))
         for edge in commit.stopped:  # the edges on which this shard needs no more items
-            self._stopped.setdefault((self.run, edge), set()).add(shard)
+            self._stopped.setdefault(self.run, set()).add((edge, shard))
         for edge, sender, last_read in commit.read:
             self._blocks.setdefault((edge, sender), {})[shard] = self._blocks_after(edge, sender, shard, last_read)
         self.announce()
@@ -86,20 +76,22 @@ class MemoryLog:
         return info, self.readings(shard, commit.watched)
 
     def readings(self, shard: int, watched: Collection[str]) -> dict[str, Reading]:
-        """Return by edge the `reading` of a shard, with the numbers of the unread blocks that it has sent.
+        """Return by edge a shard's unread items, the numbers of their blocks, and the receivers that need no more.
 
         On the `watched` edges, the unread blocks of all other senders are listed too.
         """
-        own_edges = {edge for edge, sender in self._blocks if sender == shard}
-        stopped_edges = {edge for run, edge in self._stopped if run == self.run}
-        reading_by_edge = {}
-        for edge in own_edges | stopped_edges | {*watched}:
-            unread = self.unread_blocks(edge).items()
-            blocks = {sender: each for sender, each in unread if edge in watched or sender == shard}
-            reading = replace(self.reading(edge, shard), blocks=blocks)
-            if blocks or reading.stopped:
-                reading_by_edge[edge] = reading
-        return reading_by_edge
+        stopped = self._stopped.get(self.run, set())
+        unread = []
+        for (edge, sender), by_receiver in self._blocks.items():
+            if sender != shard and edge not in watched:
+                continue
+            queues = [blocks for receiver, blocks in by_receiver.items() if blocks and (edge, receiver) not in stopped]
+            if queues:
+                items = sum(block.items for blocks in queues for block in blocks)
+                oldest = min(blocks[0].number for blocks in queues)
+                newest = max(blocks[-1].number for blocks in queues)
+                unread.append(Unread(edge, sender, items, oldest, newest))
+        return readings_from(unread, stopped, shard)
 
     def new(self, edge: str, receiver: int, after: Mapping[int, int]) -> Sequence[tuple[int, Block]]:
         """Return blocks with their senders, in order; `after` has the number of the last block read of each sender."""
@@ -108,28 +100,6 @@ class MemoryLog:
             for sender, number in after.items()
             for block in self._blocks_after(edge, sender, receiver, number)
         ]
-
-    def reading(self, edge: str, sender: int) -> Reading:
-        """Return how many items of `sender` are unread on an edge, and which receivers need no more items."""
-        stopped = frozenset(self._stopped.get((self.run, edge), ()))
-        unread = [
-            pending for receiver, pending in self._blocks.get((edge, sender), {}).items() if receiver not in stopped
-        ]
-        return Reading(sum(block.items for pending in unread for block in pending), stopped)
-
-    def unread_blocks(self, edge: str) -> dict[int, tuple[int, int]]:
-        """Return by sender the numbers of its oldest and newest unread block on an edge, if they have any items."""
-        stopped = self._stopped.get((self.run, edge), ())
-        numbers_by_sender = {}
-        for (name, sender), unread in self._blocks.items():
-            if name != edge:
-                continue
-            queues = [blocks for receiver, blocks in unread.items() if blocks and receiver not in stopped]
-            if any(block.items for blocks in queues for block in blocks):
-                oldest = min(blocks[0].number for blocks in queues)
-                newest = max(blocks[-1].number for blocks in queues)
-                numbers_by_sender[sender] = oldest, newest
-        return numbers_by_sender
 
     def _blocks_after(self, edge: str, sender: int, receiver: int, number: int) -> list[Block]:
         blocks = self._blocks.get((edge, sender), {}).get(receiver, [])

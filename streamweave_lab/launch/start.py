@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from streamweave_lab.engine.events.event_log import warn
 from streamweave_lab.engine.readings.read_losses import warn_of_losses
 from streamweave_lab.engine.reconfigure.fitting import config_for_start
-from streamweave_lab.engine.resuming.resume import resume_choice
+from streamweave_lab.engine.resuming.resume import CheckpointOptions, resume_choice
 from streamweave_lab.engine.starting.given_store import given_store
 from streamweave_lab.launch.resume import find_resume
 from streamweave_lab.status.losses import leftovers_text
@@ -50,16 +50,17 @@ def start(
     if workers is None and cluster is None and shards is None:
         from streamweave_lab.engine.starting.start import start as start_on_one_loop
 
-        checkpoint_options = {
-            "store": store,
-            "every": checkpoint_every,
-            "resume": resume,
-            "allow_changed": allow_changed,
-            "at_end": at_end,
-            "record": record,
-            "find_resume": find_resume,  # the engine cannot itself read state that workers have saved
-        }
-        return start_on_one_loop(graph, config, host=host, replace=replace, checkpoint_arguments=checkpoint_options)
+        checkpointing = CheckpointOptions(
+            store=store,
+            every=checkpoint_every,
+            resume=resume,
+            allow_changed=allow_changed,
+            at_end=at_end,
+            record=record,
+            find_resume=find_resume,  # the engine cannot itself read state that workers have saved
+            may_hand_over=True,  # `resume=True` needs no store: the earlier run can pass its state on in memory
+        )
+        return start_on_one_loop(graph, config, host=host, replace=replace, checkpointing=checkpointing)
 
     from streamweave_lab.cluster.plan.spread import check_numbers
     from streamweave_lab.cluster.start import start_on_workers
@@ -104,15 +105,15 @@ def run_to_end(
     if shards is None:
         from streamweave_lab.engine.starting.run_to_end import run_to_end as run_one_loop_to_end
 
-        checkpoint_options = {
-            "store": store,
-            "resume": resume,
-            "allow_changed": allow_changed,
-            "at_end": at_end,
-            "record": record,
-            "find_resume": find_resume,
-        }
-        run = run_one_loop_to_end(graph, config, deterministic=deterministic, checkpoint_arguments=checkpoint_options)
+        checkpointing = CheckpointOptions(
+            store=store,
+            resume=resume,
+            allow_changed=allow_changed,
+            at_end=at_end,
+            record=record,
+            find_resume=find_resume,
+        )
+        run = run_one_loop_to_end(graph, config, deterministic=deterministic, checkpointing=checkpointing)
         losses = run.execution.losses
     else:
         from streamweave_lab.cluster.virtual import run_shards_to_end

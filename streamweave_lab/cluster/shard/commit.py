@@ -133,9 +133,8 @@ def readings_from(unread: Iterable[Unread], stopped: Iterable[tuple[str, int]], 
     own_unread_items: dict[str, int] = {}
     blocks: dict[str, dict[int, tuple[int, int]]] = {}
     for edge, sender, items, oldest, newest in unread:
-        if (
-            not items
-        ):  # these blocks have only watermarks, as on an edge to an idle sink; no sender should wait for them
+        # Some blocks have only watermarks, as on an edge to an idle sink; no sender should wait for them.
+        if not items:
             continue
         blocks.setdefault(edge, {})[sender] = oldest, newest
         if sender == shard:

@@ -15,6 +15,7 @@ from random import Random
 from types import AsyncGeneratorType, FrameType
 from typing import Any
 
+from streamweave_lab.engine.core.thread_stacks import module_of
 from streamweave_lab.engine.profiling.stacks import Owners, Spot
 
 _MAX_TASKS = 20
@@ -44,7 +45,7 @@ class Waits:
         for task, its_seconds in self._divide_among(tasks, seconds * len(tasks)):
             frames = _frames_of(task)
             # A task without work waits inside the engine for its next item.
-            if frames and not _module_of(frames[-1]).startswith("streamweave_lab.engine."):
+            if frames and not module_of(frames[-1]).startswith("streamweave_lab.engine."):
                 self._count(task, frames, Spot(), its_seconds, _MAX_DEPTH)
 
     def _count(
@@ -70,11 +71,6 @@ class Waits:
         """Divide `seconds` evenly among the tasks, or among a sample of many."""
         chosen = tasks if len(tasks) <= _MAX_TASKS else self._random.sample(tasks, _MAX_TASKS)
         return [(task, seconds / len(chosen)) for task in chosen]
-
-
-def _module_of(frame: FrameType) -> str:
-    name: str = frame.f_globals.get("__name__", "")
-    return name
 
 
 def _frames_of(task: asyncio.Task[Any]) -> list[FrameType]:
@@ -117,7 +113,7 @@ def _awaited_by(task: asyncio.Task[Any], frames: list[FrameType]) -> Iterator[ob
     waiter = getattr(task, "_fut_waiter", None)
     yield waiter
     yield from getattr(waiter, "_children", ())  # of `gather`
-    if frames and _module_of(frames[-1]) in ("asyncio.tasks", "asyncio.taskgroups"):
+    if frames and module_of(frames[-1]) in ("asyncio.tasks", "asyncio.taskgroups"):
         variables = frames[-1].f_locals
         if variables.get("fut") is not waiter:
             yield variables.get("fut")  # of `wait_for`

@@ -12,13 +12,14 @@ import signal
 import threading
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from contextvars import copy_context
 from types import FrameType
 from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.failures import clean_ups
+from streamweave_lab.engine.core.thread_stacks import module_of
 from streamweave_lab.engine.event_loop import Scheduler, install_scheduler
 from streamweave_lab.engine.starting.virtual_time import LONGEST_SLEEP, VirtualLoop
 from streamweave_lab.graph.node import Node
@@ -109,7 +110,7 @@ def interruptible() -> Iterator[None]:
 
 def _is_between_callbacks(frame: FrameType | None) -> bool:
     """Return whether the signal has come while asyncio's own loop code runs, and no callback or task."""
-    is_in_loop_code = frame is not None and frame.f_globals.get("__name__") in _LOOP_MODULES
+    is_in_loop_code = module_of(frame) in _LOOP_MODULES
     return is_in_loop_code and clean_ups.current_task() is None
 
 
@@ -165,15 +166,8 @@ def _wind_down(main: asyncio.Task[Any], stop: Callable[[], None], interrupt: Bas
     # that never returns.
     getattr(loop, "_ready", deque()).rotate(1)
     ending = loop.create_task(_end_tasks(main))
-
-    def give_up() -> None:
-        with suppress(RuntimeError):  # the loop is closed already
-            loop.call_soon_threadsafe(ending.cancel)
-
-    # A second more than the tasks get for their clean-up. A thread measures it, because the loop's time may be virtual.
-    deadline = threading.Timer(clean_ups.CLEAN_UP_SECONDS + 1, give_up)
-    deadline.daemon = True
-    deadline.start()
+    # A second more than the tasks get for their clean-up.
+    deadline = clean_ups.call_in_real_time(loop, clean_ups.CLEAN_UP_SECONDS + 1, ending.cancel)
     try:
         while not ending.done():
             try:

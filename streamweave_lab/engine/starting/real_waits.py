@@ -16,6 +16,7 @@ from typing import Any
 from weakref import WeakSet
 
 from streamweave_lab.engine.core.failures import contained_exits
+from streamweave_lab.engine.core.thread_stacks import module_of
 from streamweave_lab.engine.profiling.sources import is_library
 from streamweave_lab.installation import PACKAGE
 
@@ -44,7 +45,7 @@ class RealWaits:
 
     def future_for(self, creator: FrameType) -> asyncio.Future[Any]:
         """Return a new future for the code that runs in this frame."""
-        module = _module_of(creator)
+        module = module_of(creator)
         if module in _TASK_AND_TIMER_MODULES or _is_for_engine(creator):
             return _InsideFuture(loop=self._loop)
         if module == "asyncio.locks" and creator.f_code.co_name == "acquire":  # a lock or semaphore, not an event
@@ -81,15 +82,11 @@ class RealWaits:
         return not module.startswith(("concurrent.futures.", _OUR_MODULES_PREFIX))
 
 
-def _module_of(frame: FrameType | None) -> str:
-    return "" if frame is None else str(frame.f_globals.get("__name__"))
-
-
 def _is_for_engine(creator: FrameType) -> bool:
     """Return whether this package makes a future, or calls the function of asyncio that does."""
-    module = _module_of(creator)
+    module = module_of(creator)
     if module in _LOCK_AND_QUEUE_MODULES or module == "asyncio.futures":
-        module = _module_of(creator.f_back)
+        module = module_of(creator.f_back)
     # The frames of contained_exits run the steps of the user's tasks, so a future from there is the user's.
     return module.startswith(_OUR_MODULES_PREFIX) and module != contained_exits.__name__
 

@@ -9,10 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Mapping
 from functools import partial
 from math import inf
-from typing import Any
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.model import Config
@@ -35,11 +33,10 @@ _WRONG_LOOP_MESSAGE = re.compile("different (event )?loop|Event loop is closed|s
 
 
 def run_to_end(
-    graph: Graph, config: Config | None, *, deterministic: bool, checkpoint_arguments: Mapping[str, Any]
+    graph: Graph, config: Config | None, *, deterministic: bool, checkpointing: CheckpointOptions
 ) -> LocalRun:
     """Return the ended run, or raise its failure. The arguments are those of `Graph.run_to_end`."""
     where = "virtual" if deterministic else "thread"
-    checkpointing = CheckpointOptions(**checkpoint_arguments)
     options = StartOptions(graph, config, replace=None, where=where, checkpointing=checkpointing)
     if deterministic and not _needs_event_loop(graph, has_store=checkpointing.store is not None):
         with interruptible():

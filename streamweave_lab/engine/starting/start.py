@@ -18,13 +18,12 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import nullcontext, suppress
 from contextvars import copy_context
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
 from weakref import ref
 
 from streamweave_lab.actor import clear_actor
@@ -65,15 +64,13 @@ _LAST_TASKS_SECONDS = 5.0
 
 
 def start(
-    graph: Graph, config: Config | None, *, host: str, replace: str | None, checkpoint_arguments: Mapping[str, Any]
+    graph: Graph, config: Config | None, *, host: str, replace: str | None, checkpointing: CheckpointOptions
 ) -> LocalRun:
-    """Start a run with the arguments of `Graph.start`. Those about checkpoints come as one mapping."""
+    """Start a run with the arguments of `Graph.start`. Those about checkpoints come as one object."""
     if host not in ("loop", "thread"):
         raise ValueError(f'host must be "loop" or "thread", not {host!r}')
     if replace not in (None, "suspend", "drain", "stop"):
         raise ValueError(f'replace must be "suspend", "drain" or "stop", not {replace!r}')
-    # With `may_hand_over`, `resume=True` needs no store: the earlier run can pass its state on in memory.
-    checkpointing = CheckpointOptions(**checkpoint_arguments, may_hand_over=True)
     options = StartOptions(graph, config, replace, where=host, checkpointing=checkpointing, replaces=True)
     if in_kernel():
         hook_this_kernel()  # so that Jupyter shows the runs, and ends them at its shutdown

@@ -90,7 +90,7 @@ class Journey:
 
     async def _on_shards(self, graph: sw.Graph, stage: Stage) -> Any:
         plan = plan_spread(graph, stage.shards or 1)
-        log = MemoryLog.continuing(self._moved(graph, plan), self._runs)
+        log = _log_continuing(self._moved(graph, plan), self._runs)
         shards, loop = VirtualShards(plan, self._config, log, _COMMIT_SECONDS), asyncio.get_running_loop()
 
         def crash(number: int) -> None:
@@ -114,6 +114,16 @@ class Journey:
             each.cancel()
         self.saved = log.saved(plan)
         return run
+
+
+def _log_continuing(saved: SavedRun, run: int) -> MemoryLog:
+    """Return a log from which the run with this number resumes. `saved` must fit the plan of that run."""
+    log = MemoryLog()
+    log.run = run
+    log.newest = {shard: (1, dict(snapshots)) for shard, snapshots in saved.snapshots.items()}
+    for edge, sender, receiver, block in saved.blocks:
+        log._blocks.setdefault((edge, sender), {}).setdefault(receiver, []).append(block)
+    return log
 
 
 def _stored(part: NodeSnapshot) -> NodeSnapshot:

@@ -17,7 +17,7 @@ from functools import partial
 from threading import Timer
 from typing import Any
 
-from streamweave_lab.engine.core.failures.contained_exits import adopt_closing_generators, contain_exits, is_loop_ending
+from streamweave_lab.engine.core.failures.contained_exits import contain_exits, is_loop_ending
 
 CLEAN_UP_SECONDS = 5.0
 """How long the tasks of a node may take to end. Also in virtual time these are real seconds, which a network needs."""
@@ -39,9 +39,8 @@ class CleanUps:
     def begin_task(self, node: str) -> None:
         """Call this first in a task of a node, so that a clean-up also waits for its abandoned async generators."""
         TASK_OF.set((id(self), node))
-        contain_exits()  # a SystemExit in a task that the node starts must not end the loop
         # asyncio closes each such generator in a new task.
-        adopt_closing_generators(partial(self._adopt, node))
+        contain_exits(partial(self._adopt, node))  # a SystemExit in a task that the node starts must not end the loop
 
     def end(self, node: str, tasks: Iterable[asyncio.Task[Any]]) -> None:
         """Cancel tasks of a node. Pass each only once: a second cancellation would cut its clean-up off.
@@ -88,16 +87,9 @@ class CleanUps:
         self.report("node.close_failed", f"{node}: {text} while cleaning up", level="error", node=node, quotes=text)
 
     def _start_timer(self, node: str, clean_up: _CleanUp) -> None:
-        """Start the time limit of a clean-up. The timer is a thread, because the loop's clock may be virtual."""
-
-        def on_timer() -> None:
-            with suppress(RuntimeError):  # the loop may be closed
-                clean_up.loop.call_soon_threadsafe(self._cut_off, node, clean_up)
-
+        """Start the time limit of a clean-up."""
         if not all(task.done() for task in clean_up.tasks):  # most tasks end in their next turn
-            clean_up.timer = Timer(CLEAN_UP_SECONDS, on_timer)
-            clean_up.timer.daemon = True
-            clean_up.timer.start()
+            clean_up.timer = call_in_real_time(clean_up.loop, CLEAN_UP_SECONDS, partial(self._cut_off, node, clean_up))
 
     def _on_task_done(self, node: str, clean_up: _CleanUp, task: asyncio.Task[Any]) -> None:
         """Note that a task has ended, and finish the clean-up after the last one."""
@@ -144,6 +136,19 @@ class _CleanUp:
         self.timer: Timer | None = None
         self.over: Future[None] = Future()
         """Is done when the clean-up is."""
+
+
+def call_in_real_time(loop: asyncio.AbstractEventLoop, seconds: float, callback: Callable[[], object]) -> Timer:
+    """Call back on a loop after so many real seconds. The timer is a thread, as the loop's clock may be virtual."""
+
+    def on_timer() -> None:
+        with suppress(RuntimeError):  # the loop may be closed
+            loop.call_soon_threadsafe(callback)
+
+    timer = Timer(seconds, on_timer)
+    timer.daemon = True
+    timer.start()
+    return timer
 
 
 def current_task() -> asyncio.Task[Any] | None:

@@ -23,9 +23,8 @@ if TYPE_CHECKING:
 
 _GUARD: ContextVar[Guard | None] = ContextVar("guard", default=None)
 """The Guard of the node from which the present task descends; None outside a kernel."""
-_IS_CONTAINED: ContextVar[bool] = ContextVar("is_contained", default=False)
 _ADOPT: ContextVar[Callable[[asyncio.Task[Any]], None] | None] = ContextVar("adopt", default=None)
-"""The callback that `adopt_closing_generators` was given."""
+"""The callback that `contain_exits` was given; None unless the present task descends from a node."""
 
 
 def start_task(core: Turns, node: str, coroutine: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
@@ -41,21 +40,17 @@ def start_task(core: Turns, node: str, coroutine: Coroutine[Any, Any, None], nam
     return loop.create_task(_Guarded(coroutine, guard), name=name, context=context)
 
 
-def contain_exits() -> None:
-    """Turn SystemExit into RuntimeError in every task that is started from now on in this context."""
-    _IS_CONTAINED.set(True)
+def contain_exits(adopt: Callable[[asyncio.Task[Any]], None]) -> None:
+    """Turn SystemExit into RuntimeError in every task that is started from now on in this context.
+
+    `adopt` is called with each task in which asyncio closes an async generator that this context abandoned. The caller
+    can then wait for those tasks.
+    """
+    _ADOPT.set(adopt)
     loop = asyncio.get_running_loop()
     previous_factory = loop.get_task_factory()
     if not isinstance(previous_factory, _Factory):
         loop.set_task_factory(_Factory(previous_factory))
-
-
-def adopt_closing_generators(adopt: Callable[[asyncio.Task[Any]], None]) -> None:
-    """Have `adopt` called with each task in which asyncio closes an async generator that this context abandoned.
-
-    The caller can then wait for those tasks. Call `contain_exits` first.
-    """
-    _ADOPT.set(adopt)
 
 
 def is_loop_ending() -> bool:
@@ -75,15 +70,15 @@ class _Factory:
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
         closes_generator = type(coroutine).__name__ == "async_generator_athrow"  # the result of `aclose()`
-        adopt = _ADOPT.get() if closes_generator else None
-        if _IS_CONTAINED.get() and asyncio.iscoroutine(coroutine) and not isinstance(coroutine, _Guarded):
+        adopt = _ADOPT.get()
+        if adopt is not None and asyncio.iscoroutine(coroutine) and not isinstance(coroutine, _Guarded):
             guard = _GUARD.get() if lets_interrupts_in() else None
             coroutine = _Contained(coroutine) if guard is None else _Guarded(coroutine, guard)
         if self._previous_factory is not None:
             task = self._previous_factory(loop, coroutine, **options)
         else:
             task = asyncio.Task(coroutine, loop=loop, **options)
-        if adopt is not None:
+        if adopt is not None and closes_generator:
             adopt(task)
         return task
 
