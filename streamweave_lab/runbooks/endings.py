@@ -23,6 +23,7 @@ import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.showing import printable
 from streamweave_lab.status.ending import end_of_event
+from streamweave_lab.status.older import event_code
 from streamweave_lab.status.run_end import RunEnd
 
 if TYPE_CHECKING:
@@ -64,8 +65,6 @@ _PRINTED_REFUSAL = "printed"
 """The made-up event name of a plain line that matches `_REFUSAL_PATTERN`."""
 _REFUSAL_PATTERN = re.compile(r"(^|\s)(streamweave-lab: (?!SIG)|Usage: streamweave-lab run ).*")
 """`streamweave-lab run` prints this, and logs no event, if it has no store or its options are wrong."""
-_UNSAVED_END_PHRASES = ("its last checkpoint is not written", "its end is not in a checkpoint")
-"""These mark an orderly end whose last checkpoint is missing. It has exit code 70, so it counts as failed."""
 
 
 @dataclass(frozen=True)
@@ -111,7 +110,7 @@ def kind_of(end: RunEnd) -> Kind:
     kind = _KIND_BY_HOW.get(end.how, "unknown")
     if kind == "failed" and end.node:
         return "node_failed"
-    if kind == "planned" and any(words in end.summary for words in _UNSAVED_END_PHRASES):
+    if kind == "planned" and end.problem_code:  # its last checkpoint is missing, so its exit code is 70
         return "failed"
     return kind
 
@@ -153,12 +152,13 @@ class _Line(NamedTuple):
     cause: str | None
     """The event's field "cause", which says why a run has ended."""
     node: str | None
+    code: str | None = None
 
 
 def _logged_ends(log: str) -> list[RunEnd]:
     """Return one end for each process in a log, oldest first."""
     ends: list[RunEnd] = []
-    for line in _parse_log(log):
+    for line in events_in_log(log):
         if not ends or _is_next_process(ends[-1], line):
             if ends and ends[-1].how == "running":
                 ends[-1] = replace(ends[-1], how="killed")
@@ -190,18 +190,20 @@ def _with_event(end: RunEnd, line: _Line) -> RunEnd:
         return replace(end, how="refused", heard_at=line.at, summary=line.message) if is_first else end
     end = replace(end, heard_at=line.at, state=_STATE_AFTER_EVENT.get(line.event, end.state))
     if line.event == "node.failed":
-        return replace(end, node=line.node or "a node", error=line.message)
+        return replace(end, node=line.node or "a node", error=line.message, problem_code=line.code)
     how = "refused" if line.event == "run.refused" else end_of_event(line.event, line.cause)
     if how is None:  # this event does not end a run
         return end
     if how in ("failed", "refused"):
-        return replace(end, how=how, summary=end.error or line.message)
+        return replace(end, how=how, summary=end.error or line.message, problem_code=end.problem_code or line.code)
     if how == "stopped" and end.state == "suspending":  # it was stopped before its checkpoint was written
         how = "not_suspended"
-    return replace(end, how=how, summary=f"has ended: {line.message}")
+    return replace(
+        end, how=how, summary=f"has ended: {line.message}", problem_code="other" if line.code == "unsaved" else None
+    )
 
 
-def _parse_log(log: str) -> Iterator[_Line]:
+def events_in_log(log: str) -> Iterator[_Line]:
     """Yield the events in a log. The alternative keys are those of the different profiles."""
     at = None  # a plain line has no time, and gets that of the event before it
     for line in log.splitlines():
@@ -214,7 +216,8 @@ def _parse_log(log: str) -> Iterator[_Line]:
         if event := entry.get("event") or entry.get("event.action") or entry.get("EventName"):
             message = str(entry.get("message") or entry.get("Body") or "")
             at = _time_of(entry)
-            yield _Line(str(event), message, at, _field(entry, "cause"), _field(entry, "node_id"))
+            code = _field(entry, "code") or event_code(str(event), message)
+            yield _Line(str(event), message, at, _field(entry, "cause"), _field(entry, "node_id"), code)
 
 
 def _field(entry: dict[str, Any], name: str) -> str | None:

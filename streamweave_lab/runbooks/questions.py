@@ -19,7 +19,7 @@ from streamweave_lab.errors import ConfigError, RemoteError, UnreachableError
 from streamweave_lab.http.client import client
 from streamweave_lab.http.client.remote_run import RemoteRun, attach, read_status
 from streamweave_lab.ops.metrics.series_limit import FOLDED
-from streamweave_lab.runbooks.diagnosis.obstacles import Obstacle, obstacle_of
+from streamweave_lab.runbooks.diagnosis.gathering import obstacle_of
 from streamweave_lab.runbooks.incident import Incident
 
 _TIMEOUT_SECONDS = 30
@@ -27,7 +27,7 @@ _SUSPECT_SECONDS = 60
 """A change is suspected if a trouble begins within this time after it."""
 
 
-async def obstacle(incident: Incident) -> Obstacle | None:
+async def obstacle(incident: Incident) -> str | None:
     """Return what keeps requests from reaching the run, such as "token" or "proxy"; None if they reach it."""
     try:
         # A file that the Incident does not name is "". Then the environment's token and the usual certificates apply.

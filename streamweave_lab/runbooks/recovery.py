@@ -1,7 +1,7 @@
 """Helpers for the runbook notebooks that repair a service's process or its checkpoints.
 
-They check whether a restarted service stays up, whether its checkpoints are fresh and intact, and what an error message
-points to. The `Incident` is the notebook's access to the service: `status()` is None if nothing answers, `look` runs a
+They check whether a restarted service stays up, and whether its checkpoints are fresh and intact.
+The `Incident` is the notebook's access to the service: `status()` is None if nothing answers, `look` runs a
 shell command that only reads, and `propose` prints commands that the next cell runs after approval.
 """
 
@@ -9,16 +9,17 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 import shlex
+from contextlib import closing
 from typing import Literal
 
-from streamweave_lab.errors import NotAllowedError
-from streamweave_lab.runbooks.endings import last_ending
+from streamweave_lab.errors import NotAllowedError, StreamweaveError
+from streamweave_lab.runbooks.endings import events_in_log, last_ending
 from streamweave_lab.runbooks.incident import Change, Incident, Output
+from streamweave_lab.state.find_store import as_store
+from streamweave_lab.state.outages import problem_code
 from streamweave_lab.status.document import Status
-
-_NO_SPACE = re.compile("no space left|disk is full|quota exceeded|file too large", re.IGNORECASE)
+from streamweave_lab.status.older import is_not_writable, lacks_space  # noqa: F401 - for copies of older runbooks
 
 
 def propose_steps(incident: Incident, why: str, **commands: str) -> Change:
@@ -58,7 +59,7 @@ async def works_unseen(incident: Incident, log_command: str, seconds: float) -> 
     while not await _gives_status(incident):
         log = (await incident.look(log_command)).text
         new_log = "\n".join(line for line in log.splitlines() if line not in old_lines)
-        has_restarted = '"run.started"' in new_log
+        has_restarted = any(line.event == "run.started" for line in events_in_log(new_log))
         if not _has_events_but_no_end(log) or has_restarted:
             return False
         if loop.time() >= deadline:
@@ -88,16 +89,6 @@ def has_fresh_checkpoint(status: Status) -> bool:
     return checkpoint.every is None or status.taken_at - checkpoint.last_at <= 3 * checkpoint.every
 
 
-def lacks_space(message: str | None) -> bool:
-    """Return whether a message names a full disk, a quota or a limit on the size of files."""
-    return bool(_NO_SPACE.search(message or ""))
-
-
-def is_not_writable(message: str) -> bool:
-    """Return whether a message names a lack of permission, or a store that is read-only."""
-    return bool(re.search("permission|not permitted|read-?only", message, re.IGNORECASE))
-
-
 async def checkpoints(incident: Incident, command: str, store: str) -> Output:
     """Run `streamweave-lab checkpoints COMMAND STORE`, which only reads."""
     if not store:
@@ -114,10 +105,20 @@ async def intact(incident: Incident, store: str) -> Literal["all", "some", "none
     try:
         reports = json.loads(output.text)
     except ValueError:  # the command has printed an error message instead of JSON
-        return "none" if " is damaged" in output.text else "unknown"
+        return "none" if await asyncio.to_thread(_is_damaged, store) else "unknown"
     # There is one report for each checkpoint, so a graph may be in both sets.
     damaged_graphs = {each["graph"] for each in reports if each["problems"]}
     usable_graphs = {each["graph"] for each in reports if not each["problems"]}
     if damaged_graphs:
         return "some" if damaged_graphs <= usable_graphs else "none"
     return "all" if usable_graphs else "unknown"
+
+
+def _is_damaged(place: str) -> bool:
+    """Return whether a store is too damaged to list its checkpoints."""
+    try:
+        with closing(as_store(place, must_exist=True)) as store:
+            store.checkpoints("any")
+    except (StreamweaveError, OSError) as error:
+        return problem_code(error) == "damaged"
+    return False

@@ -23,7 +23,8 @@ from typing import Any
 from streamweave_lab.cluster.coordinator.roster import MISSING_SECONDS
 from streamweave_lab.errors import StateError
 from streamweave_lab.runbooks.incident import Incident
-from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.document import CheckpointStatus, EventStatus, ShardStatus, Status
+from streamweave_lab.status.older import lacks_space as may_lack_space  # noqa: F401 - for copies of older runbooks
 
 _COMMIT_SECONDS = 6.0
 """Longer than the time between two commits, unless `checkpoint_every` asks for more."""
@@ -90,7 +91,7 @@ def missing(status: Status) -> list[int]:
 
 def crashing(status: Status) -> list[int]:
     """Return the shards that wait because their workers have died after each start."""
-    return [shard.shard for shard in status.shards if "its worker died" in (shard.problem or "")]
+    return [shard.shard for shard in status.shards if shard.problem_code == "crashes"]
 
 
 def scheduler_is_lost(status: Status) -> bool:
@@ -99,18 +100,15 @@ def scheduler_is_lost(status: Status) -> bool:
     return event is not None and event.event == "scheduler.lost"
 
 
+def failed_write(status: Status) -> CheckpointStatus | ShardStatus | None:
+    """Return the part of a Status whose `problem` is that a write to the store or to a sink fails."""
+    parts = (status.checkpoint, *status.shards)
+    return next((each for each in parts if each and each.problem and each.problem_code != "crashes"), None)
+
+
 def store_problem(status: Status) -> str:
     """Return why shards cannot write to the store or to a sink; empty if they can."""
-    # The problem of a crashing shard is the death of its worker, not a failed write.
-    shard_problems = [shard.problem for shard in status.shards if shard.shard not in crashing(status)]
-    if status.checkpoint and status.checkpoint.problem:
-        return status.checkpoint.problem
-    return next(filter(None, shard_problems), "")
-
-
-def may_lack_space(problem: str) -> bool:
-    """Return whether a problem may be a full disk. SQLite reports a quota or a limit of size as an I/O error."""
-    return bool(re.search(r"is full|no space|quota exceeded|disk I/O error", problem, re.IGNORECASE))
+    return str(failed.problem) if (failed := failed_write(status)) else ""
 
 
 def silent_workers(status: Status) -> set[str]:
@@ -123,8 +121,8 @@ def silent_workers(status: Status) -> set[str]:
     # Unless there are more workers than shards, each worker should answer for a shard. So suspect all workers, except
     # those that have joined since the shard went missing.
     if len(workers(status)) <= len(status.shards):
-        later_joins = [each.message for each in status.events if each.event == "worker.joined" and each.at > event.at]
-        suspects |= {name for name in workers(status) if not any(name in message.split() for message in later_joins)}
+        later_joins = [each.subject for each in status.events if each.event == "worker.joined" and each.at > event.at]
+        suspects |= {name for name in workers(status) if name not in later_joins}
     return (suspects & set(workers(status))) - answering
 
 
@@ -137,7 +135,7 @@ def hanging_worker(before: Status, after: Status, named: str = "") -> str | None
     silent = silent_workers(before) & silent_workers(after)
     if not named:
         return next(iter(silent)) if len(silent) == 1 else None
-    is_lost = any(each.event == "worker.lost" and named in each.message.split() for each in after.events)
+    is_lost = any(each.event == "worker.lost" and each.subject == named for each in after.events)
     is_gone = is_lost and named not in workers(after)
     return named if named in silent or is_gone else None
 

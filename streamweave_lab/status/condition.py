@@ -43,11 +43,6 @@ class Condition(NamedTuple):
     """Ready for JSON. "node" is the node that it concerns, and "code" the `ProblemCode` of the error behind it."""
 
     @property
-    def said(self) -> str:
-        """The same as `text`."""
-        return self.text
-
-    @property
     def without_item(self) -> str:
         """The text for places that must not keep items."""
         return self.text.removesuffix(self.facts.get("item_clause", ""))

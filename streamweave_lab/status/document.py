@@ -628,6 +628,8 @@ class Status(_Document):
     tunable: dict[str, dict[str, int | float | None]] = {}
     """By node: the arguments that `run.tune` can change, with their present values. Durations are in seconds, and an
     infinite one is None. On workers they hold for each shard."""
+    with_old_code: tuple[str, ...] = ()
+    """The `edited` nodes that still run the code from before the edit."""
 
     def __str__(self) -> str:
         return text_of(self)
@@ -756,7 +758,7 @@ def _node_cells(node: NodeStatus) -> list[str]:
 
 def _unusual_counts(node: NodeStatus) -> list[str]:
     """Return the counts that are 0 in a run without trouble."""
-    results = "windows" if node.kind == "Window" else "results"
+    results = "windows" if "makes windows" in node.traits else "results"
     shown = (*OF_ALL_NODES, NodeCounter("held", "{count} held"), *DECLARED)
     return [each.said(count, results) for each in shown if each.words and (count := getattr(node, each.field))]
 

@@ -16,7 +16,6 @@ from dataclasses import dataclass, field
 from html import escape
 from typing import Any
 
-from streamweave_lab.graph.code.edits import STILL_OLD
 from streamweave_lab.showing import how_many, printable, show
 from streamweave_lab.status.advice import Advice, advice_in
 from streamweave_lab.status.condition import Condition
@@ -149,7 +148,7 @@ def _explain_edited(status: Status) -> Iterator[Explanation]:
     # `node.edited` is a sentence if a function that the node uses was defined again, as in a notebook's cell.
     for notice in dict.fromkeys(node.edited for node in status.nodes if node.edited):
         nodes = [node.name for node in status.nodes if node.edited == notice]
-        if STILL_OLD not in notice:  # the run already calls the new code
+        if nodes[0] not in status.with_old_code:  # the run already calls the new code
             remedy = "earlier results are from the old code; call start() to compute all of them with the new code"
         elif status.host == "cluster":
             remedy = "to use the new code, draw the graph again and start it; with a store, pass resume=True"

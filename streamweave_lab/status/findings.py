@@ -7,7 +7,6 @@ checkpoint, reload or drain through the graph; it waits behind the items in flig
 
 from __future__ import annotations
 
-import re
 from math import ceil
 from typing import TYPE_CHECKING
 
@@ -79,8 +78,7 @@ def change_of(event: EventStatus) -> str | None:
     """Return what an event has changed in the configuration, for a mark in a chart; None for other events."""
     if event.event not in ("config.applied", "config.rolled_back"):
         return None
-    _, _, details = event.message.partition(": ")  # it begins with the version and its epoch
-    details = re.sub(r"(^|; )tune\.", r"\1", details)
+    details = (event.subject or "").removeprefix("tune.").replace("; tune.", "; ")  # a mark has little room
     return details if event.event == "config.applied" else f"rollback, {details}"
 
 

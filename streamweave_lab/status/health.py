@@ -14,15 +14,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from streamweave_lab.status.condition import reasons_of
 from streamweave_lab.status.diagnosis.causes import blocked_edges, stuck
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
 
 SILENT = 60.0
 """After this many seconds without a heartbeat of the event loop only a restart helps."""
-
-ITS_ITEM = "; its item is "
-"""When a user's function hangs, the reason for not being ready ends with these words and the item."""
 
 _PARTS_WITH_OUTAGES = ("source", "sink", "store")
 """The parts of a run that report an outage with the events "<part>.waiting" and "<part>.continued"."""
@@ -115,20 +113,14 @@ def public_reasons(status: Status) -> tuple[str, ...]:
     a secret, as that of a webhook is, so it is left out. So is the item of a call that hangs.
     """
     if status.state != "failed":
-        return tuple(_without_paths(without_item(reason), status) for reason in status.reasons)
+        return tuple(_without_paths(each.without_item, status) for each in reasons_of(status))
     where = next((f" in node {node.name}" for node in status.nodes if node.state == "failed"), "")
     return (f"failed{where}; GET /status says why, and needs the token",)
 
 
-def without_item(reason: str) -> str:
-    """Return a reason for not being ready without the item that it names, for places that must not keep items."""
-    return reason.partition(ITS_ITEM)[0]
-
-
 def hanging_calls(status: Status) -> tuple[str, ...]:
     """Return a sentence for each node with a call that hangs, without its item."""
-    pairs = zip(status.reasons, status.causes, strict=False)  # `causes` has a code for each reason
-    return tuple(without_item(reason) for reason, cause in pairs if cause == "hanging_item")
+    return tuple(each.without_item for each in reasons_of(status, "hanging_item"))
 
 
 def _without_paths(reason: str, status: Status) -> str:

@@ -81,12 +81,20 @@ _CODE_IN_EVENT = {
     "run.drained": ("its last checkpoint is not written", "unsaved"),
 }
 """By the name of an event: the words in its message, and the code that they stand for."""
+_TRAITS = {
+    "Filter": ("filters",),
+    "Window": ("makes windows",),
+    "Replay": ("replays",),
+    "Delay": ("holds by clock",),
+    "Retry": ("holds by clock",),
+}
+"""By the name of a node's class."""
 
 
 def completed(value: T) -> T:
     """Return a Status, an event or a RunEnd that was just decoded, with the fields that its release did not write."""
     if isinstance(value, Status) and "reason_facts" not in value.model_fields_set:
-        return cast(T, _with_facts(with_diagnosis(with_causes(value))))
+        return cast(T, _with_facts(_with_diagnosis(_with_causes(value))))
     if isinstance(value, EventStatus) and "code" not in value.model_fields_set:
         facts = _groups(_FACTS_IN_EVENT.get(value.event, ""), value.message)
         facts["code"] = event_code(value.event, value.error or value.message)
@@ -110,6 +118,11 @@ def is_not_writable(message: str) -> bool:
     return bool(re.search(_WORDS_BY_CODE["not_writable"], message, re.IGNORECASE))
 
 
+def lacks_space(message: str | None) -> bool:
+    """Return whether a message names a full disk, a quota or a limit on the size of files. Likewise."""
+    return _code_in(message or "") == "disk_full"
+
+
 def _code_in(problem: str) -> str:
     return next((code for code, words in _WORDS_BY_CODE.items() if re.search(words, problem, re.IGNORECASE)), "other")
 
@@ -126,6 +139,8 @@ def _with_facts(status: Status) -> Status:
         update={
             "reason_facts": tuple(map(_facts_of_reason, reasons_of(status))),
             "events": tuple(map(completed, status.events)),
+            "nodes": tuple(node.model_copy(update={"traits": _TRAITS.get(node.kind, ())}) for node in status.nodes),
+            "with_old_code": tuple(node.name for node in status.nodes if "still uses the old code" in node.edited),
             "loop": status.loop.model_copy(update=blocker),
             "checkpoint": status.checkpoint and _with_problem_code(status.checkpoint),
             "shards": tuple(map(_with_problem_code, status.shards)),
@@ -143,7 +158,7 @@ def _with_problem_code(part: CheckpointStatus | ShardStatus) -> CheckpointStatus
     return part.model_copy(update={"problem_code": part.problem and _code_in(part.problem)})
 
 
-def with_causes(status: Status) -> Status:
+def _with_causes(status: Status) -> Status:
     """Return the Status of an older release with the causes of its reasons and events, and other details."""
     if "causes" in status.model_fields_set:
         return status
@@ -153,7 +168,7 @@ def with_causes(status: Status) -> Status:
     }
     if status.bottleneck is not None:
         # The sentence about the bottleneck names the full edge: "… room on parse.out -> sink.in, …".
-        names = (f"{edge.source} -> {edge.target}" for edge in status.edges)
+        names = (edge.name for edge in status.edges)
         new_fields["bottleneck_edge"] = next(
             (name for name in names if f" room on {name}, " in status.bottleneck), None
         )
@@ -170,7 +185,7 @@ def with_causes(status: Status) -> Status:
     return status.model_copy(update=new_fields)
 
 
-def with_diagnosis(status: Status) -> Status:
+def _with_diagnosis(status: Status) -> Status:
     """Return the Status of an older release with the name of its bottleneck, and the source that is silent."""
     if "bottleneck_node" in status.model_fields_set:
         return status

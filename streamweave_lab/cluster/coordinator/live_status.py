@@ -8,7 +8,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.plan.hot_keys import hot_shards
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.build_status import config_status, tunable_status
-from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
+from streamweave_lab.engine.replacing.notebook_edits import edited_nodes, nodes_with_old_code
 from streamweave_lab.status.condition import Condition, readiness, reason
 from streamweave_lab.status.document import ClusterStatus, Status
 from streamweave_lab.status.shards.combined import combine
@@ -52,6 +52,7 @@ def live_status(
             "uptime": now - started_at,
             "config": config_status(cluster.config, cluster.reloads),
             "tunable": tunable_status(plan.graph, cluster.config, cluster.reloads),
+            "with_old_code": nodes_with_old_code(cluster.lifecycle),
             "events": cluster.events.newest,
             "shards": tuple(shard.document(has_versions=has_versions) for shard in roster.shards.values()),
             "cluster": health,

@@ -51,7 +51,7 @@ def add_failure_events(run: Execution, node: str, item: Any, error: BaseExceptio
     code = problem_code(error)
     if not node:
         message = str(error) if isinstance(error, StreamweaveError) else run.error_shown(error)
-        run.add_end_event("run.failed", message, "error", quotes=message)
+        run.add_end_event("run.failed", message, "error", quotes=message, code=code)
         return
     if item is not NO_ITEM and node in run.core.by_name:
         kind = kind_of_error(error, run.core.by_name[node].error_kinds)
@@ -63,7 +63,7 @@ def add_failure_events(run: Execution, node: str, item: Any, error: BaseExceptio
     run.events.add(
         "node.failed", message, level="error", node=node, item=item, error=error, quotes=error_text, code=code
     )
-    run.add_end_event("run.failed", f"failed in {node}", "error")
+    run.add_end_event("run.failed", f"failed in {node}", "error", code=code)
 
 
 def _item_text(graph: Graph, node: str, item: Any) -> str | None:

@@ -29,6 +29,7 @@ from streamweave_lab.engine.readings.readiness import why_not_ready
 from streamweave_lab.engine.readings.summary import Summary
 from streamweave_lab.engine.readings.unvalidated import document
 from streamweave_lab.engine.reconfigure.fitting import tunable_arguments
+from streamweave_lab.engine.replacing.notebook_edits import nodes_with_old_code
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
 from streamweave_lab.status.condition import readiness
@@ -125,6 +126,7 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> _FirstStep:
         hot_shards=(),
         previous_run=None if run.recording is None else run.recording.previous,
         tunable=tunable_status(run.graph, run.config, run.reloads),
+        with_old_code=nodes_with_old_code(run.lifecycle),
     )
     summary = Summary(
         status,

@@ -32,6 +32,11 @@ def edited_nodes(run: Lifecycle) -> Mapping[str, str]:
     return edits.sentences
 
 
+def nodes_with_old_code(run: Lifecycle) -> tuple[str, ...]:
+    """Return those of the edited nodes that still run the code from before the edit. From any thread."""
+    return () if run.over or (edits := _EDITS_BY_RUN.get(run)) is None else edits.with_old_code
+
+
 def watch_cells(shell: Any = None) -> None:
     """Look for edits from now on, if this process has IPython's shell. Safe to call twice."""
     shell = shell or running_shell()

@@ -123,7 +123,7 @@ def closed_filters(observed: Observations) -> Iterator[Finding]:
     """Yield a hint for each filter that used to let items pass, and then let none pass. That may be intended."""
     if (run := observed.live_run) is None:
         return
-    for name in (node.name for node in run.last.nodes if node.kind == "Filter"):
+    for name in (node.name for node in run.last.nodes if "filters" in node.traits):
         readings = [
             _reading(each, name, lambda node: node.items_out.get("out", 0)) for each in (*run.moments, run.last)
         ]

@@ -7,14 +7,13 @@ Finding with `is_hint` is shown, but does not count as trouble.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import CHANGES, Cause
-from streamweave_lab.runbooks.diagnosis.conditions import blocking_node
 from streamweave_lab.runbooks.diagnosis.findings import Finding
 from streamweave_lab.runbooks.diagnosis.observations import Observations, event_as_evidence
+from streamweave_lab.runbooks.diagnosis.symptoms import own_node
 from streamweave_lab.showing import duration
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.losses import warns_of_data
@@ -76,10 +75,9 @@ def event_findings(observed: Observations) -> Iterator[Finding]:
 
 def _cause_of(event: EventStatus) -> Cause | None:
     """Return the cause that an event shows; None if it shows none, or another rule covers it."""
-    if event.event == "run.changed":
-        is_new = any(words in event.message for words in ("new code: ", "new nodes: ", "removed: "))
-        return Cause.NEW_CODE if is_new else None
-    if event.event == "run.started" and " is damaged" in event.message:
+    if event.code == "new_code":
+        return Cause.NEW_CODE
+    if event.event == "run.started" and event.code == "damaged":  # older releases had no "checkpoint.damaged"
         return Cause.DAMAGED_CHECKPOINT
     if event.event in _CAUSE_BY_EVENT:
         return _CAUSE_BY_EVENT[event.event]
@@ -100,9 +98,9 @@ def _finding(
         is_going_on = False
     else:
         is_going_on = cause in _LAST_FOR_THE_RUN or _still_repeats(events, observed.now)
-    # Time windows that were closed because the input ended, and not because the run was told to end ("draining"), may
+    # Time windows that were closed because the input ended, and not because the run was told to end (a drain), may
     # have been complete. If later items prove that they were not, the engine reports another event.
-    may_be_whole = all(each.event == "run.windows_closed" and "draining" not in each.message for each in events)
+    may_be_whole = all(each.event == "run.windows_closed" and each.code != "drain" for each in events)
     return Finding(
         cause,
         tuple(map(event_as_evidence, events[:3])),  # the evidence
@@ -132,13 +130,13 @@ def _stalls(observed: Observations) -> Iterator[Finding]:
         for each in status.events
         if each.event == "loop.stalled" and observed.now - each.at < _STALL_PERIOD_SECONDS
     ]
-    seconds = sum(float(match[1]) for each in stalls if (match := re.search(r"loop for ([\d.]+) s", each.message)))
+    seconds = sum(each.seconds or 0.0 for each in stalls)
     period = min(_STALL_PERIOD_SECONDS, status.uptime)
     if len(stalls) >= _MIN_STALLS and seconds > _MIN_STALLED_SHARE * period:
         sentence = (
             f"the event loop was blocked {len(stalls)} times, for {duration(seconds)} of the last {duration(period)}"
         )
-        node = blocking_node(status, stalls[0].message)
+        node = own_node(status, stalls[0].subject)
         yield Finding(Cause.BLOCKED_LOOP, (sentence, event_as_evidence(stalls[0])), node, since=stalls[-1].at)
 
 

@@ -37,6 +37,8 @@ class Finding:
     """Whether it is only worth knowing: a healthy run may have it too."""
     explains: Cause | None = None
     """If this trouble has ended a process, the cause of that end. A hanging call explains a drain that timed out."""
+    code: str | None = None
+    """Of a store or server that fails: the `ProblemCode` of its error, such as "locked" or "not_writable"."""
 
     @property
     def runbook(self) -> str:

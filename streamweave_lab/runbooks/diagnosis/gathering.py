@@ -15,7 +15,7 @@ from contextlib import closing, suppress
 from dataclasses import replace
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.errors import MissingExtraError, RemoteError, StateError
+from streamweave_lab.errors import MissingExtraError, NotAllowedError, RemoteError, StateError
 from streamweave_lab.http.client import client, decoding
 from streamweave_lab.http.client.client import HttpClient, RefusedRequest
 from streamweave_lab.http.client.remote_run import read_status
@@ -24,11 +24,11 @@ from streamweave_lab.recording.reading import Record, holder_of, read_record
 from streamweave_lab.recording.recorder import BEHIND_SECONDS
 from streamweave_lab.runbooks.diagnosis.findings import Diagnosis
 from streamweave_lab.runbooks.diagnosis.observations import PATIENCE, Observations
-from streamweave_lab.runbooks.diagnosis.obstacles import obstacle_of
 from streamweave_lab.runbooks.diagnosis.ranking import judge
 from streamweave_lab.showing import how_many, instant
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.find_store import as_store
+from streamweave_lab.state.outages import problem_code
 from streamweave_lab.state.record_storage import record_storage_of
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import Status
@@ -96,11 +96,16 @@ async def _with_address(observed: Observations, url: str, token_file: Place, tru
             # There is too little history to tell what lasts, so watch the run for the rest of `patience`.
             known_seconds = status.uptime if past else 0.0
             await asyncio.sleep(observed.patience - known_seconds)
-            past = await _fetch_past(HttpClient(url, bearer, trusted)) or _history_of_one(status)
+            past = await _fetch_past(HttpClient(url, bearer, trusted)) or (PastRun(RunEnd("running"), status),)
         # The Status is asked for last, so that no moment of the past is newer.
         status = await read_status(url, bearer, trusted, _ANSWER_SECONDS)
     except RemoteError as error:
-        observed = replace(observed, obstacle=obstacle_of(error), address_problem=str(error))
+        observed = replace(
+            observed,
+            obstacle=obstacle_of(error),
+            address_problem=str(error),
+            is_port_closed=error.problem_code == "closed",
+        )
         return _note_as_read(observed, f"{url}: no Status")
     observed = replace(observed, now=status.taken_at, status=status, past=past)
     return _note_as_read(observed, f"{url}: the Status, and {_describe_history(observed.runs)}")
@@ -116,9 +121,11 @@ async def _fetch_past(http: HttpClient) -> tuple[PastRun, ...]:
         await http.close()
 
 
-def _history_of_one(status: Status) -> tuple[PastRun, ...]:
-    """Return a history that has only this Status, for a service that does not tell its past."""
-    return (PastRun(RunEnd("running"), status),)
+def obstacle_of(error: RemoteError) -> str:
+    """Return why a request has failed: the `problem_code` of its error, "token", or "silence" if nothing answers."""
+    if error.problem_code and error.problem_code != "closed":
+        return error.problem_code
+    return "token" if isinstance(error, NotAllowedError) else "silence"
 
 
 def with_store(observed: Observations, place: str, graph: str | None) -> Observations:
@@ -127,7 +134,7 @@ def with_store(observed: Observations, place: str, graph: str | None) -> Observa
         record = read_record(place, graph)
     except (StateError, MissingExtraError) as error:
         if "://" in place and is_outage(error):
-            observed = replace(observed, store_problem=str(error))
+            observed = replace(observed, store_problem=str(error), store_problem_code=problem_code(error))
         return replace(observed, doubts=(*observed.doubts, f"the store tells nothing: {error}"))
     if observed.status is not None and (mismatch := _mismatch(observed.status, record)):
         doubt = f"the store is left out, because the address and the store are of different runs: {mismatch}"
@@ -168,7 +175,7 @@ def _damage_message(store: Store, graph: str) -> str:
     try:
         store.latest(graph)
     except StateError as error:
-        return str(error) if " is damaged" in str(error) else ""
+        return str(error) if problem_code(error) == "damaged" else ""
     return ""
 
 

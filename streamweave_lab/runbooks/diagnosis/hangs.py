@@ -8,26 +8,17 @@ timeout. A Finding whose `until` is None is still going on.
 from __future__ import annotations
 
 from math import inf
-from typing import NamedTuple
 
-from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
-from streamweave_lab.runbooks.diagnosis.conditions import conditions_of
 from streamweave_lab.runbooks.diagnosis.findings import Finding
 from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.runbooks.endings import kind_of
+from streamweave_lab.status.diagnosis.conditions import conditions_of
 from streamweave_lab.status.ending import ENDED
 
 _NEVER_RETURNED = "the call never returned, so the drain or suspend timed out"
 _REMEDY = "a new run may get that item again, so repair what the call waits for, or give the node a timeout="
 _START_AFTERWARDS = "the service is down now; start it after that"
-
-
-class _HangingCall(NamedTuple):
-    node: str
-    evidence: str
-    since: float
-    """The wall time at which the call began."""
 
 
 def with_hangs_as_roots(observed: Observations, findings: list[Finding]) -> list[Finding]:
@@ -60,31 +51,19 @@ def _hangs_behind(observed: Observations, timeout: Finding) -> list[Finding]:
     run = next((each for each in reversed(observed.runs) if each.end.how != "running"), None)
     if run is None or kind_of(run.end) != "drain_timed_out":
         return []
+    before_end = next((each for each in (run.last, *reversed(run.moments)) if each.state not in ENDED), run.last)
     evidence = (_NEVER_RETURNED, _REMEDY) if timeout.is_over else (_NEVER_RETURNED, _REMEDY, _START_AFTERWARDS)
     return [
         Finding(
             Cause.HANGING_ITEM,
             (sentence, *evidence),
-            node,
-            since=since,
-            until=None if _waits_again(observed, node) else timeout.until,
+            facts["node"],
+            since=before_end.taken_at - facts["seconds"],
+            until=None if _waits_again(observed, facts["node"]) else timeout.until,
             explains=timeout.cause,
         )
-        for node, sentence, since in _last_hangs(run)
-    ]
-
-
-def _last_hangs(run: PastRun) -> list[_HangingCall]:
-    """Return the calls that hung in the last Status sample from before a run ended."""
-    samples = (*run.moments, run.last)  # oldest first
-    last = next((each for each in reversed(samples) if each.state not in ENDED), None)
-    if last is None:
-        return []
-    # `oldest_seconds` is the age of a node's oldest call that has not returned.
-    return [
-        _HangingCall(each.node, each.evidence[0], last.taken_at - (last.node(each.node).oldest_seconds or 0.0))
-        for each in conditions_of(last)
-        if each.cause is Cause.HANGING_ITEM and each.node is not None
+        for cause, sentence, facts in conditions_of(before_end, "node")
+        if cause == "hanging item"
     ]
 
 

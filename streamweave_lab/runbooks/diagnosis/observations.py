@@ -56,6 +56,10 @@ class Observations:
     """One line for each place that was read. The diagnosis prints them under "Looked at"."""
     doubts: tuple[str, ...] = ()
     """One line for each thing that could not be read. The diagnosis prints them under "Not known"."""
+    is_port_closed: bool = False
+    """Whether the host of the address says that no process listens there."""
+    store_problem_code: str | None = None
+    """The `ProblemCode` of `store_problem`."""
 
     @cached_property
     def runs(self) -> tuple[PastRun, ...]:

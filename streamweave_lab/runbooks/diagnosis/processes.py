@@ -24,7 +24,6 @@ from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.diagnosis.findings import Finding
 from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.runbooks.endings import Kind, kind_of
-from streamweave_lab.runbooks.recovery import lacks_space
 from streamweave_lab.showing import byte_size, instant
 from streamweave_lab.status.run_end import RunEnd
 
@@ -90,7 +89,7 @@ def _are_like_upgrades(series: Sequence[RunEnd]) -> bool:
 def _access_findings(observed: Observations) -> Iterator[Finding]:
     """Yield why the store or the address could not be reached."""
     if observed.store_problem and observed.status is None:
-        yield Finding(Cause.STORE_AWAY, (observed.store_problem,))
+        yield Finding(Cause.STORE_AWAY, (observed.store_problem,), code=observed.store_problem_code)
     last = observed.ends[-1] if observed.is_alive else None
     if last is not None and last.state == "starting" and observed.live_run is None:  # it has no Status yet
         yield Finding(Cause.STARTING, (f"the run {last}",), since=last.started_at)
@@ -111,7 +110,7 @@ def _alive_but_no_answer(observed: Observations, last: RunEnd) -> Iterator[Findi
     age = observed.now - (last.heard_at or 0.0)
     if age > 2 * last.silent_seconds:  # `silent_seconds` is the time until its next write, so it has missed two
         yield Finding(Cause.FROZEN, evidence, since=last.heard_at)
-    elif age < 2 * BEHIND_SECONDS or "no process listens" in observed.address_problem:
+    elif age < 2 * BEHIND_SECONDS or observed.is_port_closed:
         yield Finding(Cause.UNREACHABLE, evidence)
 
 
@@ -168,15 +167,15 @@ def _series_finding(series: Sequence[RunEnd], until: float | None) -> Finding | 
 
 
 def _cause_of(series: Sequence[RunEnd]) -> Cause | None:
-    """Return the cause of a series of ends: one that the last error message names, a loop, or the kind of end."""
+    """Return the cause of a series of ends: that of the last error, a loop, or the kind of end."""
     last = series[-1]
     cause = _CAUSE_BY_KIND.get(kind_of(last))
     if cause in (Cause.NODE_FAILED, Cause.RUN_FAILED, Cause.START_REFUSED):
-        if lacks_space(last.summary):
+        if last.problem_code == "disk_full":
             return Cause.DISK_FULL
-        if "has lost this store" in last.summary:
+        if last.problem_code == "store_lost":
             return Cause.STORE_LOST
-        if cause is not Cause.NODE_FAILED and " is damaged" in last.summary:
+        if cause is not Cause.NODE_FAILED and last.problem_code == "damaged":
             return Cause.DAMAGED_CHECKPOINT
     if cause is Cause.KILLED and len(series) > 1:
         return Cause.KILL_LOOP

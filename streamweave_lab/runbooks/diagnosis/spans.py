@@ -1,10 +1,10 @@
 """Rules of the diagnosis that need time: which troubles have lasted long enough to count, and which are over.
 
 The input is the history of a service: its runs, each with Status samples over time (`moments`, and then `last`).
-`conditions_of` says what is wrong in one sample. Consecutive samples with the same cause and node form a span, and a
+`symptoms_of` says what is wrong in one sample. Consecutive samples with the same cause and node form a span, and a
 span that is long enough becomes a Finding. "Long enough" is a multiple of `Observations.patience`, by default 10 s.
 
-A condition's `backlog` is the input that waits outside the graph, and `backlog_age` the seconds that it has waited.
+A symptom's `backlog` is the input that waits outside the graph, and `backlog_age` the seconds that it has waited.
 A Finding whose `until` is None is still going on. One with `is_hint` is shown, but does not count as trouble.
 """
 
@@ -17,9 +17,9 @@ from typing import NamedTuple
 
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
-from streamweave_lab.runbooks.diagnosis.conditions import LONG_PATIENCES, Condition, conditions_of
 from streamweave_lab.runbooks.diagnosis.findings import Finding
 from streamweave_lab.runbooks.diagnosis.observations import Observations
+from streamweave_lab.runbooks.diagnosis.symptoms import LONG_PATIENCES, Symptom, symptoms_of
 from streamweave_lab.showing import duration, instant
 from streamweave_lab.status.document import NodeStatus, Status
 
@@ -40,7 +40,7 @@ _Key = tuple[Cause, str | None]
 
 class _Sample(NamedTuple):
     at: float
-    condition: Condition
+    symptom: Symptom
 
 
 @dataclass
@@ -49,7 +49,7 @@ class _Span:
 
     samples: list[_Sample]
     missed: int = 0
-    """How many samples without the condition have followed."""
+    """How many samples without the symptom have followed."""
 
     @property
     def first(self) -> _Sample:
@@ -61,8 +61,8 @@ class _Span:
 
     @property
     def is_open(self) -> bool:
-        """Whether the condition still holds, so that a further sample would continue this span."""
-        allowed_misses = 1 if self.last.condition.cause in _FLICKERING else 0
+        """Whether the symptom still holds, so that a further sample would continue this span."""
+        allowed_misses = 1 if self.last.symptom.cause in _FLICKERING else 0
         return self.missed <= allowed_misses
 
     @property
@@ -70,11 +70,11 @@ class _Span:
         """By how much the backlog has grown in the last `_TREND_SECONDS`, or in the whole span if that is shorter."""
         old_enough = (sample for sample in reversed(self.samples) if self.last.at - sample.at >= _TREND_SECONDS)
         earlier = next(old_enough, self.first)
-        return self.last.condition.backlog - earlier.condition.backlog
+        return self.last.symptom.backlog - earlier.symptom.backlog
 
 
 def lasting_findings(observed: Observations) -> Iterator[Finding]:
-    """Yield the conditions that have lasted long enough, in any run."""
+    """Yield the symptoms that have lasted long enough, in any run."""
     for run in observed.runs:
         spans = _spans(run)
         yield from filter(None, (_finding(observed, run, span) for span in spans))
@@ -86,43 +86,47 @@ def _recurring(observed: Observations, spans: list[_Span]) -> Iterator[Finding]:
     """Yield the troubles that come and go. One is over when it has stayed away for twice its longest recent pause."""
     spans_by_key: dict[_Key, list[_Span]] = {}
     for span in spans:
-        condition = span.first.condition
-        spans_by_key.setdefault((condition.cause, condition.node), []).append(span)
+        symptom = span.first.symptom
+        spans_by_key.setdefault((symptom.cause, symptom.node), []).append(span)
     for (cause, node), same_spans in spans_by_key.items():
         recent = same_spans[-_MIN_RECURRENCES:]
         if cause not in _RECURRING or len(recent) < _MIN_RECURRENCES or recent[-1].is_open:
             continue
         pauses = [later.first.at - earlier.last.at for earlier, later in pairwise(recent)]
-        last_at, condition = recent[-1].last
+        last_at, symptom = recent[-1].last
         if observed.now - last_at <= min(2 * max(pauses), _TREND_SECONDS):
             sentence = f"it comes and goes, and was last seen at {instant(int(last_at))}"
-            yield Finding(cause, (*condition.evidence, sentence), node, condition.workers, since=recent[0].first.at)
+            yield Finding(
+                cause, (*symptom.evidence, sentence), node, symptom.workers, since=recent[0].first.at, code=symptom.code
+            )
 
 
 def _finding(observed: Observations, run: PastRun, span: _Span) -> Finding | None:
     """Return the finding for a span; None if the span is too short or too harmless to report."""
     since = span.first.at
-    until, condition = span.last
+    until, symptom = span.last
     # An idle run records no samples, so its last sample holds until `heard_at`, the run's last sign of life.
     if not span.missed:
         until = max(until, run.end.heard_at or 0.0)
-    cause = condition.cause
+    cause = symptom.cause
     is_going_on = run is observed.live_run and span.is_open
     # A trouble that is over must have lasted for at least one patience, even if it counts at once while it goes on.
-    min_patiences = condition.min_patiences if is_going_on else max(1, condition.min_patiences)
+    min_patiences = symptom.min_patiences if is_going_on else max(1, symptom.min_patiences)
     if until - since < min_patiences * observed.patience:
         return None
     if cause in _ROUTINE and not is_going_on:
         return None
     # A growing lag counts only if the backlog has really grown, and is old.
-    has_long_lag = condition.backlog_age >= LONG_PATIENCES * observed.patience
+    has_long_lag = symptom.backlog_age >= LONG_PATIENCES * observed.patience
     if cause is Cause.LAG_GROWS and (span.backlog_growth <= 0 or not has_long_lag):
         return None
     # A slow node is only a hint while the backlog shrinks or is young.
-    keeps_up = span.backlog_growth < 0 or condition.backlog_age < 2 * observed.patience
-    is_hint = condition.is_hint or (cause is Cause.SLOW_NODE and keeps_up)
+    keeps_up = span.backlog_growth < 0 or symptom.backlog_age < 2 * observed.patience
+    is_hint = symptom.is_hint or (cause is Cause.SLOW_NODE and keeps_up)
     ended_at = None if is_going_on else until
-    return Finding(cause, condition.evidence, condition.node, condition.workers, since, ended_at, is_hint=is_hint)
+    return Finding(
+        cause, symptom.evidence, symptom.node, symptom.workers, since, ended_at, is_hint=is_hint, code=symptom.code
+    )
 
 
 def _spans(run: PastRun) -> list[_Span]:
@@ -130,12 +134,12 @@ def _spans(run: PastRun) -> list[_Span]:
     spans: list[_Span] = []
     newest_span: dict[_Key, _Span] = {}
     for status in (*run.moments, run.last):
-        present = {(each.cause, each.node): each for each in conditions_of(status)}
-        for key, condition in present.items():
+        present = {(each.cause, each.node): each for each in symptoms_of(status)}
+        for key, symptom in present.items():
             if key not in newest_span or not newest_span[key].is_open:
                 newest_span[key] = _Span([])
                 spans.append(newest_span[key])
-            newest_span[key].samples.append(_Sample(status.taken_at, condition))
+            newest_span[key].samples.append(_Sample(status.taken_at, symptom))
             newest_span[key].missed = 0
         for key in newest_span.keys() - present.keys():
             newest_span[key].missed += 1

@@ -245,7 +245,12 @@ def _explain_step(status: Status, node: NodeStatus) -> Condition:
             return Condition(trouble.cause, f"{trouble.text}{queue_clause}", facts | trouble.facts)
         if node.state == "busy":
             return Condition("item in flight", f"{node.name} has {held_items} in flight{queue_clause}", facts)
-        text = f"{node.name} holds {held_items} until the frontier of its input passes them{queue_clause}"
+        until = (
+            "their time on the clock has come"
+            if "holds by clock" in node.traits
+            else "the frontier of its input passes them"
+        )
+        text = f"{node.name} holds {held_items} until {until}{queue_clause}"
         return Condition("item held", text, facts | {"input_frontier": node.frontier})
     if queued and node.state == "idle" and status.cluster is None:  # between workers, queued items are normal
         text = f"{node.name} leaves {waiting} on {', '.join(queued)} because it waits for its other inputs"

@@ -1,8 +1,8 @@
-"""Translate one Status, the document that describes a run at one instant, into the conditions that are wrong in it.
+"""Translate one Status, the document that describes a run at one instant, into the symptoms that `diagnose` weighs.
 
-The engine has already detected most troubles; each function here covers one part of the Status, and gives its troubles
-a `Cause` and sentences of evidence. `spans.py` calls `conditions_of` for every sample of a run, and reports only the
-conditions that last. How long they must last is counted in "patiences", a unit that is 10 s by default.
+`conditions_of` lists what is wrong in a Status. Each function here selects some of that, and gives it a `Cause` and
+sentences of evidence. `spans.py` calls `symptoms_of` for every sample of a run, and reports only the symptoms that
+last. How long they must last is counted in "patiences", a unit that is 10 s by default.
 
 A shard is a copy of the graph that runs on a worker, for a part of the keys. A split is one file or partition of a
 source. Event time is the time written in the items; windows close only when all sources and splits have advanced it.
@@ -10,30 +10,32 @@ source. Event time is the time written in the items; windows close only when all
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from math import inf
 from typing import NamedTuple
 
 from streamweave_lab.runbooks import shards
 from streamweave_lab.runbooks.diagnosis.causes import Cause
-from streamweave_lab.runbooks.recovery import lacks_space
 from streamweave_lab.showing import duration
 from streamweave_lab.status.diagnosis.causes import bottleneck, trouble_of
-from streamweave_lab.status.diagnosis.conditions import conditions_of as _of
-from streamweave_lab.status.diagnosis.conditions import sentences_on
-from streamweave_lab.status.diagnosis.in_flight import waiting_in
+from streamweave_lab.status.diagnosis.conditions import conditions_of, sentences_on
 from streamweave_lab.status.document import NodeStatus, Status, slow_barrier
 from streamweave_lab.status.ending import ENDED
-from streamweave_lab.status.lag import falls_behind, is_behind, lag_sentence
+from streamweave_lab.status.lag import falls_behind, lag_sentence
 
 _CAUSE_BY_NODE_TROUBLE = {"server away": Cause.SERVER_AWAY, "hanging item": Cause.HANGING_ITEM}
 _CAUSE_BY_STANDSTILL = {"time in the future": Cause.FUTURE_TIME, "same time": Cause.SAME_TIME}
+_CAUSE_BY_FAILED_WRITE: dict[str | None, Cause] = {
+    "disk_full": Cause.DISK_FULL,
+    "store_lost": Cause.STORE_LOST,
+    "locked": Cause.STORE_AWAY,
+    "away": Cause.STORE_AWAY,
+}
 LONG_PATIENCES = 6
 """How long a symptom must last if healthy runs also have it for a while, as when event time stands still."""
 
 
-class Condition(NamedTuple):
+class Symptom(NamedTuple):
     """Something that is wrong at one moment."""
 
     cause: Cause
@@ -48,128 +50,113 @@ class Condition(NamedTuple):
     """How much waits outside the graph, in items or else in seconds of input. Only its trend is used."""
     backlog_age: float = inf
     """For how many seconds those items have waited; infinite if that is not known."""
+    code: str | None = None
+    """The `ProblemCode` of the error behind it."""
 
 
-def conditions_of(status: Status) -> Iterator[Condition]:
-    """Yield what is wrong at the instant of a Status. A run that has ended has no conditions."""
+def symptoms_of(status: Status) -> Iterator[Symptom]:
+    """Yield what is wrong at the instant of a Status. A run that has ended has no symptoms."""
     if status.state in ENDED:
         return
-    yield from _state_conditions(status)
-    yield from _reason_conditions(status)
-    yield from _node_conditions(status)
-    yield from _checkpoint_conditions(status)
-    yield from _shard_conditions(status)
+    yield from _state_symptoms(status)
+    yield from _reason_symptoms(status)
+    yield from _node_symptoms(status)
+    yield from _checkpoint_symptoms(status)
+    yield from _shard_symptoms(status)
     if status.state == "running":
-        yield from _event_time_conditions(status)
-        yield from _pace_conditions(status)
+        yield from _event_time_symptoms(status)
+        yield from _pace_symptoms(status)
 
 
-def _state_conditions(status: Status) -> Iterator[Condition]:
+def _state_symptoms(status: Status) -> Iterator[Symptom]:
     """Yield a blocked event loop, and a run that is paused, ending or starting."""
     if status.loop.stalled_seconds:
         blocker, line = status.loop.blocked_by, status.loop.blocked_in
         sentence = f"{blocker or 'something'} has blocked the event loop for {duration(status.loop.stalled_seconds)}"
         if line:
             sentence = f"{sentence}, at {line}"
-        yield Condition(Cause.BLOCKED_LOOP, blocking_node(status, blocker or ""), (sentence,))
+        yield Symptom(Cause.BLOCKED_LOOP, own_node(status, status.loop.blocking_node), (sentence,))
     if status.state == "paused":
         further_reasons = status.reasons[1:]  # the first is the pause itself
-        yield Condition(Cause.PAUSED, None, ("the run is paused, and no items flow", *further_reasons))
+        yield Symptom(Cause.PAUSED, None, ("the run is paused, and no items flow", *further_reasons))
     elif status.state in ("draining", "suspending"):
-        evidence = [f"the run is {status.state}"]
-        if waiting := waiting_in(status):
-            evidence.append(waiting.sentence)
-        yield Condition(Cause.ENDING, None, tuple(evidence))
+        yield Symptom(Cause.ENDING, None, (f"the run is {status.state}", *sentences_on(status, "waiting")))
     elif status.state in ("created", "starting") or "starting" in status.causes:
-        yield Condition(Cause.STARTING, None, status.reasons)
+        yield Symptom(Cause.STARTING, None, status.reasons)
 
 
-def blocking_node(status: Status, text: str) -> str | None:
-    """Return the node that a text about a blocked event loop names, as in "node parse"; None if it names none."""
-    return next((node.name for node in status.nodes if f"node {node.name} " in f"{text} "), None)
+def own_node(status: Status, name: str | None) -> str | None:
+    """Return `name` if the graph has such a node. What blocks the event loop may belong to another run."""
+    return next((node.name for node in status.nodes if node.name == name), None)
 
 
-def _reason_conditions(status: Status) -> Iterator[Condition]:
-    """Yield conditions from the reasons why the run is not ready. `status.causes` has a code for each reason."""
-    names = {node.name for node in status.nodes}
-    for cause, reason in zip(status.causes, status.reasons, strict=False):
+def _reason_symptoms(status: Status) -> Iterator[Symptom]:
+    """Yield symptoms from the reasons why the run is not ready."""
+    for cause, reason, facts in conditions_of(status, "ready"):
+        node, code = own_node(status, facts.get("node")), facts.get("code")
         if cause == "stuck":
-            yield Condition(Cause.STUCK, None, (reason,))
+            yield Symptom(Cause.STUCK, None, (reason,))
         elif cause == "lost_store" and status.cluster is None:  # on a cluster, the failed checkpoint says more
-            yield Condition(Cause.STORE_LOST, None, (reason,))
-        elif cause == "stalled_loop" and not status.loop.stalled_seconds:  # else `_state_conditions` has reported it
-            yield Condition(Cause.BLOCKED_LOOP, blocking_node(status, reason), (reason,))
+            yield Symptom(Cause.STORE_LOST, None, (reason,))
+        elif cause == "stalled_loop" and not status.loop.stalled_seconds:  # else `_state_symptoms` has reported it
+            yield Symptom(Cause.BLOCKED_LOOP, node, (reason,))
         elif cause == "outage":
-            # The reason reads "[shard 2: ]NAME waits: …", where NAME is a node, or "the run" for its store.
-            who = re.sub(r"^shard \d+: ", "", reason.partition(" waits: ")[0])
-            node = who if who in names else None
             away = Cause.STORE_AWAY if node is None else Cause.SERVER_AWAY
-            yield Condition(Cause.DISK_FULL if lacks_space(reason) else away, node, (reason,))
+            yield Symptom(Cause.DISK_FULL if code == "disk_full" else away, node, (reason,), code=code)
 
 
-def _node_conditions(status: Status) -> Iterator[Condition]:
+def _node_symptoms(status: Status) -> Iterator[Symptom]:
     """Yield the nodes that cannot reach their server, or whose call hangs."""
+    for cause, sentence, facts in conditions_of(status, "node"):
+        if cause in _CAUSE_BY_NODE_TROUBLE:
+            yield Symptom(_CAUSE_BY_NODE_TROUBLE[cause], facts["node"], (sentence,))
     for node in status.nodes:
-        trouble = trouble_of(node)
-        kind, description = ("", "") if trouble is None else (trouble.cause, trouble.text)
-        if kind in _CAUSE_BY_NODE_TROUBLE:
-            yield Condition(_CAUSE_BY_NODE_TROUBLE[kind], node.name, (description,))
-        elif node.splits is not None and node.splits.is_away:
-            yield Condition(Cause.SERVER_AWAY, node.name, (f"{node.name} cannot reach the system that it reads",))
+        if node.splits is not None and node.splits.is_away and not node.is_away:
+            yield Symptom(Cause.SERVER_AWAY, node.name, (f"{node.name} cannot reach the system that it reads",))
 
 
-def _checkpoint_conditions(status: Status) -> Iterator[Condition]:
+def _checkpoint_symptoms(status: Status) -> Iterator[Symptom]:
     """Yield that checkpoints fail, or are overdue. `checkpoint.every` is the planned time between two, in seconds."""
     checkpoint = status.checkpoint
-    if problem := shards.store_problem(status):
-        yield Condition(_cause_of_store(problem), None, (f"checkpoints cannot be written: {problem}",))
+    if failed := shards.failed_write(status):
+        cause = _CAUSE_BY_FAILED_WRITE.get(failed.problem_code, Cause.CHECKPOINT_FAILS)
+        yield Symptom(cause, None, (f"checkpoints cannot be written: {failed.problem}",), code=failed.problem_code)
     elif checkpoint is not None and checkpoint.every is not None and status.state == "running":
         age = status.taken_at - (checkpoint.last_at or status.started_at or status.taken_at)
         if age > 3 * checkpoint.every:  # as in the alert StreamweaveCheckpointTooOld
             sentence = f"no checkpoint was written for {duration(age)}; one is due every {duration(checkpoint.every)}"
             waits_for = slow_barrier(status)  # a sentence about what the next one waits for, or None
-            yield Condition(Cause.CHECKPOINT_OLD, None, tuple(filter(None, (sentence, waits_for))), min_patiences=1)
+            yield Symptom(Cause.CHECKPOINT_OLD, None, tuple(filter(None, (sentence, waits_for))), min_patiences=1)
 
 
-def _cause_of_store(problem: str) -> Cause:
-    """Return the cause behind the error message of a failed checkpoint."""
-    if shards.may_lack_space(problem) or lacks_space(problem):
-        return Cause.DISK_FULL
-    if "has lost this store" in problem:
-        return Cause.STORE_LOST
-    is_away = any(words in problem for words in ("is locked", "cannot be reached", "connection", "not answered"))
-    return Cause.STORE_AWAY if is_away else Cause.CHECKPOINT_FAILS
-
-
-def _shard_conditions(status: Status) -> Iterator[Condition]:
+def _shard_symptoms(status: Status) -> Iterator[Symptom]:
     """Yield what is wrong with the scheduler, the shards and the workers of a cluster."""
     if status.cluster is None:
         return
     if shards.scheduler_is_lost(status) and (event := shards.newest_event(status, "scheduler.lost")):
-        yield Condition(Cause.SCHEDULER_LOST, None, (event.message,))
-    for name, sentence, facts in _of(status, "quorum", "shards"):  # including a lost quorum
-        affected = set(facts.get("shards", ()))
-        workers = tuple(sorted({shard.worker for shard in status.shards if shard.shard in affected}))
+        yield Symptom(Cause.SCHEDULER_LOST, None, (event.message,))
+    for name, sentence, facts in conditions_of(status, "quorum", "shards"):
+        workers = tuple(sorted({shard.worker for shard in status.shards if shard.shard in facts.get("shards", ())}))
         if name == "configuration skew":
-            yield Condition(Cause.CONFIG_SKEW, None, (sentence,), workers=workers)
-        elif affected & set(shards.crashing(status)):
-            yield Condition(Cause.SHARD_CRASHES, None, (sentence,), workers=workers)
-        # A "waiting shard" has a known problem, which `_checkpoint_conditions` reports.
+            yield Symptom(Cause.CONFIG_SKEW, None, (sentence,), workers=workers)
+        elif facts.get("code") == "crashes":
+            yield Symptom(Cause.SHARD_CRASHES, None, (sentence,), workers=workers)
+        # A "waiting shard" has a known problem, which `_checkpoint_symptoms` reports.
         elif name != "waiting shard" and status.state != "starting":
-            yield Condition(Cause.SHARD_MISSING, None, (sentence,), workers=workers)
+            yield Symptom(Cause.SHARD_MISSING, None, (sentence,), workers=workers)
     if shards.missing(status) and not shards.workers(status):
-        yield Condition(Cause.NO_WORKER, None, ("no worker is connected, so no shard can run",))
+        yield Symptom(Cause.NO_WORKER, None, ("no worker is connected, so no shard can run",))
     if silent := tuple(sorted(shards.silent_workers(status))):
         sentence = f"{', '.join(silent)} is connected, but answers for no shard"
-        yield Condition(Cause.WORKER_HANGS, None, (sentence,), workers=silent)
+        yield Symptom(Cause.WORKER_HANGS, None, (sentence,), workers=silent)
 
 
-def _event_time_conditions(status: Status) -> Iterator[Condition]:
+def _event_time_symptoms(status: Status) -> Iterator[Symptom]:
     """Yield the source or split that keeps event time from advancing."""
     standstill = status.standstill  # the source whose event time does not advance, and why
     holding_split = status.frontier_split  # the split that the run's event time cannot pass
     if holding_split is not None and _is_held_by_quiet_split(status.node(holding_split.source)):
-        yield Condition(
+        yield Symptom(
             Cause.QUIET_SPLIT, holding_split.source, (holding_split.sentence,), min_patiences=LONG_PATIENCES / 2
         )
     elif (
@@ -178,14 +165,12 @@ def _event_time_conditions(status: Status) -> Iterator[Condition]:
         and (ahead := _sources_ahead_of(status, standstill.source))
     ):
         sentence = f"it holds back the results, although {', '.join(ahead)} has newer items; tune its idle_after="
-        yield Condition(
+        yield Symptom(
             Cause.SILENT_SOURCE, standstill.source, (standstill.sentence, sentence), min_patiences=LONG_PATIENCES
         )
     if standstill is not None and standstill.cause in _CAUSE_BY_STANDSTILL:
         min_patiences = LONG_PATIENCES if standstill.cause == "same time" else 0
-        yield Condition(
-            _CAUSE_BY_STANDSTILL[standstill.cause], standstill.source, (standstill.sentence,), min_patiences
-        )
+        yield Symptom(_CAUSE_BY_STANDSTILL[standstill.cause], standstill.source, (standstill.sentence,), min_patiences)
 
 
 def _is_held_by_quiet_split(source: NodeStatus) -> bool:
@@ -216,7 +201,7 @@ def _sources_ahead_of(status: Status, name: str) -> list[str]:
     ]
 
 
-def _pace_conditions(status: Status) -> Iterator[Condition]:
+def _pace_symptoms(status: Status) -> Iterator[Symptom]:
     """Yield the node that slows the run down, and the sources whose backlog grows."""
     sources = [node for node in status.nodes if node.role == "source" and node.state != "ended"]
     slow = None if status.bottleneck_node is None else status.node(status.bottleneck_node)
@@ -224,11 +209,11 @@ def _pace_conditions(status: Status) -> Iterator[Condition]:
         if slow.state == "idle" and not slow.load and _has_full_input(status, slow):
             sentence = f"{slow.name} takes none of the items that wait for it, because its other input gets none"
             evidence = (sentence, bottleneck(status).sentence)
-            yield Condition(Cause.STUCK, slow.name, evidence, min_patiences=LONG_PATIENCES)
+            yield Symptom(Cause.STUCK, slow.name, evidence, min_patiences=LONG_PATIENCES)
             return
-        yield _slow_node_condition(status, slow, sources)
+        yield _slow_node_symptom(status, slow, sources)
     for source in filter(falls_behind, sources):
-        yield Condition(
+        yield Symptom(
             Cause.LAG_GROWS,
             source.name,
             (lag_sentence(source),),
@@ -238,12 +223,11 @@ def _pace_conditions(status: Status) -> Iterator[Condition]:
         )
 
 
-def _slow_node_condition(status: Status, slow: NodeStatus, sources: list[NodeStatus]) -> Condition:
-    """Return the condition for a bottleneck. With only finite inputs it is a hint: some node always sets that pace."""
+def _slow_node_symptom(status: Status, slow: NodeStatus, sources: list[NodeStatus]) -> Symptom:
+    """Return the symptom for a bottleneck. With only finite inputs it is a hint: some node always sets that pace."""
     cost = f"it needs {slow.seconds_each:.3g} s for an item" if slow.seconds_each else ""
-    lags = [lag_sentence(source) for source in sources if is_behind(source)]
-    sentences = (bottleneck(status).sentence, cost, *lags, *sentences_on(status, "hot"))
-    return Condition(
+    sentences = (bottleneck(status).sentence, cost, *sentences_on(status, "lag", "hot"))
+    return Symptom(
         Cause.SLOW_NODE,
         slow.name,
         tuple(filter(None, sentences)),
@@ -260,11 +244,11 @@ def _backlog_age(source: NodeStatus) -> float:
 
 def _has_full_input(status: Status, node: NodeStatus) -> bool:
     """Return whether a node has several input queues, of which one is full. Always False on a cluster."""
-    inputs = [edge for edge in status.edges if edge.target.rpartition(".")[0] == node.name]
+    inputs = [edge for edge in status.edges if edge.receiver == node.name]
     return len(inputs) > 1 and status.cluster is None and any(edge.queued >= edge.capacity for edge in inputs)
 
 
 def _has_finite_input(source: NodeStatus) -> bool:
     """Return whether all items of a source exist already, as in a file, so that it never waits for input."""
-    is_paced = source.kind == "Replay" and source.idle_seconds > 0  # it stands in for a live source
+    is_paced = "replays" in source.traits and source.idle_seconds > 0  # it stands in for a live source
     return source.expected is not None and not is_paced  # `expected` is its total number of items
