@@ -207,10 +207,9 @@ class Layers:
             complete = unflatten(defaults(self.model, values) | values)
             built = self.model.model_validate(for_pydantic(self.model, complete))
         except ValidationError as error:
-            invalid = without_secrets(describe_errors(self.model, error, self._describe_place), values, self.model)
             # A secret whose file cannot be read has its problem already. Do not call it missing too.
-            duplicates = tuple(f"{name}: is required" for name in self.merged.unreadable_secrets)
-            problems += [problem for problem in invalid if not problem.startswith(duplicates)]
+            invalid = describe_errors(self.model, error, self._describe_place, self.merged.unreadable_secrets)
+            problems += without_secrets(invalid, values, self.model)
         except UnicodeEncodeError:  # pydantic does not say where
             problems.append("a text in it is not valid Unicode: it has half a character (a lone surrogate)")
         except user_failure() as error:  # a user's validator; pydantic handles only its ValueErrors

@@ -12,7 +12,7 @@ fault of the values, so that a command can report these differently.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from difflib import get_close_matches
 from typing import Any
 
@@ -43,8 +43,10 @@ def all_transient(problems: Iterable[str]) -> bool:
     return all(isinstance(problem, TransientProblem) for problem in problems)
 
 
-def describe_errors(model: type[BaseModel], error: ValidationError, place: Callable[[str], str]) -> tuple[str, ...]:
-    """Return a sentence for each problem that pydantic found.
+def describe_errors(
+    model: type[BaseModel], error: ValidationError, place: Callable[[str], str], not_missing: Container[str] = ()
+) -> tuple[str, ...]:
+    """Return a sentence for each problem that pydantic found. The fields in `not_missing` are not called missing.
 
     `place(field)` says where a value came from, such as "in plant.toml", or returns "".
     """
@@ -54,6 +56,8 @@ def describe_errors(model: type[BaseModel], error: ValidationError, place: Calla
     hint_by_key: dict[tuple[str, str], str] = {}
     for problem in error.errors(include_url=False):
         name, value_text, rule = _sentence_parts(problem, dotted_name(model, problem["loc"]), leaf_by_name)
+        if problem["type"] == "missing" and name in not_missing:
+            continue
         subject = f"{printable(name)}{value_text}: " if name else ""
         where = place(name)
         rules_by_key.setdefault((subject, where), []).append(rule)

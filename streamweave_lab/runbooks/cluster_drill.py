@@ -20,6 +20,7 @@ import sys
 from contextlib import suppress
 from importlib.util import find_spec
 from pathlib import Path
+from typing import Self
 
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import MODULES
@@ -76,7 +77,7 @@ class ClusterDrill(FireDrill):
             self._ready_lines["database"] = "ready to accept connections"
             self.store = postgres.url(folder)
 
-    async def start(self, graph: str = f"{cluster_orders.__name__}:graph", *options: str) -> None:
+    async def start(self, graph: str = f"{cluster_orders.__name__}:graph", *options: str) -> Self:
         """Start the cluster, the service and Prometheus. Return when each worker has a shard, and rows are written."""
 
         def is_up() -> bool:
@@ -92,6 +93,7 @@ class ClusterDrill(FireDrill):
         await self.incident.until(
             "each worker has a shard", lambda status: len(busy_workers(status)) == len(self.workers)
         )
+        return self
 
     def deploy_command(self, version: str, graph: str, *options: str) -> str:
         """Return the shell command that replaces the service with another `version` of it."""

@@ -86,7 +86,7 @@ class FireDrill:
         )
         FireDrill._current = self
 
-    async def start(self, graph: str = f"{orders.__name__}:graph", *options: str) -> None:
+    async def start(self, graph: str = f"{orders.__name__}:graph", *options: str) -> Self:
         """Start Prometheus, and `graph` as the program "service". Return when it has a checkpoint and is scraped."""
         settings = prometheus.write_settings(self.folder, self._prometheus_port, self.port)
         self.define("prometheus", self._prometheus_path, *settings)
@@ -103,6 +103,7 @@ class FireDrill:
         await wait_until("the drill's service is ready and has a checkpoint", has_checkpoint)
         await self.series("streamweave_ready == 1")
         print("The drill's service is ready, and Prometheus watches it.")
+        return self
 
     def with_parameters(self, **parameters: object) -> Self:
         """Note the parameters with which a runbook repairs the fault, and return this drill."""

@@ -210,10 +210,11 @@ class Change:
             print("Nothing was changed. Run this cell again and answer yes, or set approve=True.")
         else:
             self._has_begun = True
+            rollbacks_before = await self._rollbacks()
             for command in self.commands:
                 output = await self._incident._run(command)
                 print(f"$ {masked(command)}\n{output!r}".rstrip())
-                if output.code and self.may_be_rolled_back and "rolled back after" in output.text:
+                if output.code and await self._rollbacks() > rollbacks_before:
                     self.rolled_back = True
                     self._incident.has_open_changes = False
                     return
@@ -221,6 +222,11 @@ class Change:
                     raise RuntimeError(f"`{masked(command)}` failed, so no further command was run: {output!r}")
             self.applied = True
             self._incident.has_open_changes = False
+
+    async def _rollbacks(self) -> int:
+        """Return how many changes the run has rolled back; 0 unless this one `may_be_rolled_back`."""
+        status = await self._incident.status() if self.may_be_rolled_back else None
+        return status.config.reloads["rolled_back"] if status and status.config else 0
 
     def _ask_approval(self) -> bool:
         """Ask the user for approval, and return whether it was given."""

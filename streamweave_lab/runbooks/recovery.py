@@ -118,7 +118,7 @@ def _is_damaged(place: str) -> bool:
     """Return whether a store is too damaged to list its checkpoints."""
     try:
         with closing(as_store(place, must_exist=True)) as store:
-            store.checkpoints("any")
+            store.list("any")  # of whichever graph: it has to read the store
     except (StreamweaveError, OSError) as error:
         return problem_code(error) == "damaged"
     return False

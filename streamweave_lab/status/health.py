@@ -72,7 +72,8 @@ def live(status: Status, silent: float, limit: float = SILENT) -> Health:
     """
     if status.state in ENDED or silent <= limit:
         return Health(True, since=status.started_at)
-    reason = f"the event loop has not answered for {silent:.0f} s (limit {limit:.0f} s){_blocker_clause(status)}"
+    blocker = f"; {status.loop.blocked_by} blocks it" if status.loop.blocked_by else ""
+    reason = f"the event loop has not answered for {silent:.0f} s (limit {limit:.0f} s){blocker}"
     return Health(False, (reason,), status.taken_at - silent)
 
 
@@ -131,11 +132,6 @@ def _without_paths(reason: str, status: Status) -> str:
         scheme_and_host = "/".join(address.split("/")[:3])
         reason = reason.replace(address, scheme_and_host)
     return reason
-
-
-def _blocker_clause(status: Status) -> str:
-    """Return the end of a sentence that names what blocks the event loop; "" if that is not known."""
-    return f"; {status.loop.blocked_by} blocks it" if status.loop.blocked_by else ""
 
 
 def _readiness_changed_at(status: Status) -> float | None:

@@ -20,10 +20,6 @@ from streamweave_lab.status.run_end import RunEnd
 
 T = TypeVar("T")
 
-_REPLACED_PREFIX = re.compile(r"replaced by a newer run of '[^']*'; ")
-_SUPPRESSED_SUFFIX = re.compile(r" \(and (\d+) more since the last such event\)$")
-_HELD_BY = re.compile(r" dropped, held by (.+)$")
-_HELD_BY_CHECKPOINT = "its last checkpoint, which is still being written"
 _CANNOT_SEND_SUFFIX = " has items in hand that it cannot send"
 _FAILED_PREFIX = "failed: "
 
@@ -168,9 +164,8 @@ def _with_causes(status: Status) -> Status:
     }
     if status.bottleneck is not None:
         # The sentence about the bottleneck names the full edge: "… room on parse.out -> sink.in, …".
-        names = (edge.name for edge in status.edges)
         new_fields["bottleneck_edge"] = next(
-            (name for name in names if f" room on {name}, " in status.bottleneck), None
+            (edge.name for edge in status.edges if f" room on {edge.name}, " in status.bottleneck), None
         )
     if status.pause is not None:
         # The nodes that could not send their items when the run was paused. Each has a reason with its name.
@@ -204,38 +199,33 @@ def _with_diagnosis(status: Status) -> Status:
     return status.model_copy(update=new_fields)
 
 
-def _cause_of_reason(reason: str, status: Status) -> ReasonCause:
-    for start, cause in _CAUSE_BY_REASON_START.items():
-        if reason.startswith(start):
-            return cause
-    if status.state == "paused" and reason != status.state:  # it says what keeps the pause from being complete
-        return "pause"
-    return "state"  # the reason only names the run's state, such as "stopped"
+def _cause_of_reason(reason: str, status: Status) -> str:
+    # Any other reason names the run's state, such as "stopped", or says what keeps a pause from being complete.
+    other = "pause" if status.state == "paused" and reason != status.state else "state"
+    return next((cause for start, cause in _CAUSE_BY_REASON_START.items() if reason.startswith(start)), other)
 
 
 def _with_event_fields(event: EventStatus, status: Status) -> EventStatus:
     """Return the event with `cause`, `error` or `suppressed`, where its kind has them."""
     new_fields: dict[str, Any] = {}
     if event.event == "run.stopped":
-        message = _REPLACED_PREFIX.sub("", event.message)
+        message = re.sub(r"replaced by a newer run of '[^']*'; ", "", event.message)
         new_fields["cause"] = next(
             (cause for start, cause in _CAUSE_BY_STOP_MESSAGE_START.items() if message.startswith(start)), None
         )
     elif event.event == "run.failed" and status.reasons:
         new_fields["error"] = status.reasons[0].removeprefix(_FAILED_PREFIX)
     elif event.event in ("node.failed", "node.item_refused", "node.item_skipped"):
-        message = _SUPPRESSED_SUFFIX.sub("", event.message)
         # Of many similar events, only some were kept, and their message counted the others.
-        if match := _SUPPRESSED_SUFFIX.search(event.message):
-            new_fields["suppressed"] = int(match[1])
-        new_fields |= {"message": message, "error": message.removeprefix(f"{event.node}: ")}
-    return event.model_copy(update=new_fields) if new_fields else event
+        new_fields = _groups(
+            r"(?P<message>.*?)(?: \(and (?P<suppressed>\d+) more since the last such event\))?$", event.message
+        )
+        new_fields["error"] = new_fields["message"].removeprefix(f"{event.node}: ")
+    return EventStatus.model_validate(event.model_dump(exclude_unset=True) | new_fields)
 
 
 def _nodes_that_held_up_drain(status: Status) -> tuple[str, ...]:
     """Return the nodes that kept a drain (finishing the items in flight) from ending in time, if it timed out."""
     message = next((event.message for event in status.events if event.event == "run.drain_timed_out"), "")
-    match = _HELD_BY.search(message)
-    if match is None or match[1] == _HELD_BY_CHECKPOINT:
-        return ()
-    return tuple(match[1].split(", "))
+    match = re.search(r" dropped, held by (?!its last checkpoint)(.+)$", message)
+    return tuple(match[1].split(", ")) if match else ()

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.graph.fields.fields import hint_for
+from streamweave_lab.graph.fields.fields import hint_for, names_in, similar_names
 from streamweave_lab.graph.fields.optional import Presence, presence_of
 from streamweave_lab.showing import show
 
@@ -37,6 +37,7 @@ class _Absence:
     """When the first row lacked it."""
     hint: str
     """The end of the warning: similar names, or else the fields that the row has."""
+    has_similar_name: bool
     row_count: int = 0
     """How many rows have lacked it."""
     readers: set[Callable[[], bool]] = field(default_factory=set)
@@ -45,8 +46,7 @@ class _Absence:
     @property
     def is_likely_misspelt(self) -> bool:
         """Whether the name is probably wrong, even though more rows may come."""
-        has_similar_name = not self.hint.startswith("it has")  # that hint only lists the row's fields
-        return self.row_count >= _MANY_ROWS or has_similar_name
+        return self.row_count >= _MANY_ROWS or self.has_similar_name
 
 
 class DataWarnings:
@@ -98,7 +98,9 @@ class DataWarnings:
         """Count a row without the field, and stop counting once it is clear whether the field exists."""
         now = self._runner.core.clock.now()
         if name not in self._absences:
-            self._absences[name] = _Absence(now, hint_for(name, row))
+            known = names_in(row)
+            has_similar_name = name.partition(".")[0] in known or bool(similar_names(name, known))
+            self._absences[name] = _Absence(now, hint_for(name, row), has_similar_name)
         absence = self._absences[name]
         absence.readers.add(was_found)
         absence.row_count += 1

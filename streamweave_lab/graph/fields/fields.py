@@ -83,11 +83,16 @@ def hint_for(name: str, item: Any) -> str:
     return nearest_names(name, known)
 
 
+def similar_names(name: str, known: list[str]) -> list[str]:
+    """Return up to three names in `known` that are spelt like `name`."""
+    lower = {each.lower(): each for each in known}
+    return [lower[each] for each in get_close_matches(name.lower(), lower, 3)]
+
+
 def nearest_names(name: str, known: list[str]) -> str:
     """Return the end of an error message about `name`: the names in `known` that are like it, or else a few."""
-    lower = {each.lower(): each for each in known}
-    if close := get_close_matches(name.lower(), lower, 3):
-        return f"did you mean {' or '.join(show(lower[each], 80) for each in close)}?"
+    if close := similar_names(name, known):
+        return f"did you mean {' or '.join(show(each, 80) for each in close)}?"
     if not known:
         return "it has no named fields, so give a function instead of the name"
     more = ", …" if len(known) > _MAX_NAMES_LISTED else ""

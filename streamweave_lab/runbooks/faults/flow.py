@@ -23,8 +23,7 @@ _GRAPHS = "streamweave_lab.runbooks.troubled_shops"
 
 async def not_ready() -> FireDrill:
     """Somebody pauses the run, and forgets to resume it."""
-    drill = FireDrill()
-    await drill.start()
+    drill = await FireDrill().start()
     await drill.do("streamweave-lab pause --why 'a quick look'")
     await drill.alert("StreamweaveNotReady")
     return drill.with_parameters()
@@ -32,8 +31,7 @@ async def not_ready() -> FireDrill:
 
 async def a_call_hangs() -> FireDrill:
     """The node `pay` has no timeout, and the system that it calls stops answering. This counts after 30 seconds."""
-    drill = FireDrill()
-    await drill.start("streamweave_lab.runbooks.process_faults:slow_payments")
+    drill = await FireDrill().start("streamweave_lab.runbooks.process_faults:slow_payments")
     drill.write("outage", "")
     await drill.alert("StreamweaveCallHangs")
     return drill.with_parameters(repair_command=drill.in_folder("rm outage"))
@@ -112,8 +110,7 @@ async def _until_diagnosed(drill: FireDrill, cause: Cause, watch_seconds: float)
 
 async def items_are_refused() -> FireDrill:
     """The service refuses orders above a price, and keeps them in a file. Somebody types 15 instead of 150."""
-    drill = FireDrill()
-    await drill.start(f"{_GRAPHS}:priced")
+    drill = await FireDrill().start(f"{_GRAPHS}:priced")
     await drill.do(f"{drill.edit_command('highest_price = 15')} && streamweave-lab reload --why 'allow higher prices'")
     await drill.alert("StreamweaveErrors")
     return drill.with_parameters(watch_seconds=1, edit_command=drill.edit_command("highest_price = 100"))
@@ -121,8 +118,7 @@ async def items_are_refused() -> FireDrill:
 
 async def items_are_lost() -> FireDrill:
     """The service counts its orders in windows of a second. Every other order begins to arrive three seconds late."""
-    drill = FireDrill()
-    await drill.start(f"{_GRAPHS}:counted")
+    drill = await FireDrill().start(f"{_GRAPHS}:counted")
     drill.write("slow-till", "")
     await drill.alert("StreamweaveItemsLate", outlasts_drill=True)  # it fires for minutes after the repair
     return drill.with_parameters(watch_seconds=1)
@@ -130,8 +126,7 @@ async def items_are_lost() -> FireDrill:
 
 async def a_reload_was_refused() -> FireDrill:
     """Somebody writes a negative pace into the file, and overlooks that the reload fails."""
-    drill = FireDrill()
-    await drill.start()
+    drill = await FireDrill().start()
     await drill.do(drill.edit_command("per_second = -80"))
     await drill.do("streamweave-lab reload --why 'a faster pace'; test $? = 78")  # the exit code of a refusal
     await drill.alert("StreamweaveReloadFailed")

@@ -25,8 +25,7 @@ _GRAPHS = "streamweave_lab.runbooks.process_faults"
 
 async def the_process_was_killed() -> FireDrill:
     """The process gets SIGKILL in the middle of its work, and nothing starts it again."""
-    drill = FireDrill()
-    await drill.start()
+    drill = await FireDrill().start()
     os.kill(drill.pid(), signal.SIGKILL)
     print("exit code", await drill.exit_code())
     await drill.alert("StreamweaveUnreachable")
@@ -35,8 +34,7 @@ async def the_process_was_killed() -> FireDrill:
 
 async def a_drain_timed_out() -> FireDrill:
     """The service is stopped while the node `pay` waits for another system, which comes back too late."""
-    drill = FireDrill()
-    await drill.start(f"{_GRAPHS}:slow_payments", "--drain-timeout", "1")
+    drill = await FireDrill().start(f"{_GRAPHS}:slow_payments", "--drain-timeout", "1")
     drill.write("outage", "")  # `pay` waits while this file exists
     await drill.incident.until(
         "a drain would take too long", lambda status: status.to_drain and status.to_drain.seconds > 3
@@ -52,8 +50,7 @@ async def the_kernel_has_died_or_was_interrupted() -> FireDrill:
 
     Here that process is `streamweave-lab run`, which stands in for a kernel.
     """
-    drill = ClusterDrill(workers=1)
-    await drill.start()
+    drill = await ClusterDrill(workers=1).start()
     await drill.end("service")
     await drill.alert("StreamweaveUnreachable")
     return drill.with_parameters(start_command=drill.command("start"))
@@ -64,8 +61,7 @@ async def the_whole_cluster_is_down() -> FireDrill:
 
     Once the service is started again, the drill restarts it until it finds a worker, as systemd would.
     """
-    drill = ClusterDrill(workers=1)
-    await drill.start()
+    drill = await ClusterDrill(workers=1).start()
     await drill.end("service", "worker-1", "scheduler")
     await drill.alert("StreamweaveUnreachable")
     drill.keep_up("service")
@@ -78,8 +74,7 @@ async def the_whole_cluster_is_down() -> FireDrill:
 
 async def it_does_not_start() -> FireDrill:
     """Somebody misspells a setting, and restarts the service."""
-    drill = FireDrill()
-    await drill.start()
+    drill = await FireDrill().start()
     drill.write("shop.toml", "schema_version = 1\nper_secnod = 80\n")
     await drill.do(drill.command("restart"))
     print("exit code", await drill.exit_code())
@@ -98,8 +93,7 @@ async def it_starts_again_and_again() -> FireDrill:
     The drill uses up no memory. The file `memory-limit` stands in for a limit that is too low: while it exists, the
     process sends itself SIGKILL, as Linux would.
     """
-    drill = FireDrill()
-    await drill.start(f"{_GRAPHS}:short_of_memory")
+    drill = await FireDrill().start(f"{_GRAPHS}:short_of_memory")
     drill.keep_up("service")
     drill.write("memory-limit", "")
     await drill.alert("StreamweaveRestarting", outlasts_drill=True)
@@ -113,8 +107,7 @@ async def a_poison_item() -> FireDrill:
 
     A corrected version of the graph is at hand.
     """
-    drill = FireDrill()
-    await drill.start(f"{_GRAPHS}:strict_parser")
+    drill = await FireDrill().start(f"{_GRAPHS}:strict_parser")
     corrected = f"{_GRAPHS}:corrected_parser"
     drill.define_service(corrected, name="corrected")  # writes the start script corrected.sh
     drill.keep_up("service")
@@ -130,8 +123,7 @@ async def a_poison_item() -> FireDrill:
 
 async def commands_cannot_reach_the_run() -> FireDrill:
     """The token of the service is renewed, but the copy of the person on call is not."""
-    drill = FireDrill()
-    await drill.start()
+    drill = await FireDrill().start()
     drill.incident.token_file = drill.write("my-token", (drill.folder / "token").read_text())
     drill.write("token", secrets.token_urlsafe())
     # Wait until Prometheus has a scrape from 3 s after the change of the token, and no alert exists.
@@ -147,8 +139,7 @@ async def metrics_are_folded() -> FireDrill:
 
     Its small graph outgrows that, as a wide one outgrows the default of 1,000.
     """
-    drill = FireDrill()
-    await drill.start()
+    drill = await FireDrill().start()
     drill.write("service.env", "export STREAMWEAVE_METRICS_PORTS=2\n")
     drill.write("service.sh", ". ./service.env\n" + (drill.folder / "service.sh").read_text())
     await drill.do(drill.command("restart"))

@@ -22,8 +22,7 @@ async def a_damaged_checkpoint() -> FireDrill:
 
     Then a file of each checkpoint is overwritten with zeros, as by a failing disk.
     """
-    drill = FireDrill()
-    await drill.start("streamweave_lab.runbooks.orders:graph", "--keep", "1000")
+    drill = await FireDrill().start("streamweave_lab.runbooks.orders:graph", "--keep", "1000")
     backup = drill.folder / "backup"
     shutil.copytree(drill.store, backup, ignore=shutil.ignore_patterns(".*"))  # without the lock and unfinished ones
     await drill.do(f"streamweave-lab checkpoint && {drill.command('stop')}")
@@ -42,8 +41,7 @@ async def a_damaged_checkpoint() -> FireDrill:
 
 async def the_checkpoint_is_too_old_or_fails() -> FireDrill:
     """A job that cleans up old files deletes the lock file of the store."""
-    drill = FireDrill()
-    await drill.start()
+    drill = await FireDrill().start()
     await drill.do("rm checkpoints/.held-shop")  # "shop" is the name of the graph
     await drill.incident.until("the run notices it", lambda status: "lost_store" in status.causes)
     await drill.alert("StreamweaveCheckpointTooOld")
@@ -54,8 +52,7 @@ async def the_checkpoint_is_too_old_or_fails() -> FireDrill:
 
 async def the_store_cannot_be_reached() -> FireDrill:
     """The store of a run on a cluster shuts down, and breaks all connections. It is a real PostgreSQL server."""
-    drill = ClusterDrill(workers=1, database=True)
-    await drill.start()
+    drill = await ClusterDrill(workers=1, database=True).start()
     await drill.end("database", how="SIGINT")  # sends the signal, and waits until the server has ended
     await drill.event("checkpoint.failed")
     await drill.alert("StreamweaveNotReady")
@@ -68,8 +65,7 @@ async def the_disk_is_full() -> FireDrill:
     The drill fills no disk. While the file `old-export.csv` exists, the service limits the size of its own files. So
     the system really refuses each checkpoint, but says "File too large" instead of "No space left on device".
     """
-    drill = FireDrill()
-    await drill.start("streamweave_lab.runbooks.process_faults:short_of_space", "--keep", "3")
+    drill = await FireDrill().start("streamweave_lab.runbooks.process_faults:short_of_space", "--keep", "3")
     drill.write("old-export.csv", "order\n")
     await drill.incident.until("a checkpoint fails", lambda status: status.checkpoint and status.checkpoint.problem)
     await drill.alert("StreamweaveCheckpointTooOld")
@@ -86,8 +82,7 @@ async def the_disk_of_the_shards_is_full() -> FireDrill:
     The drill fills no disk. It limits the size of their files with `prlimit`. So the commits really fail, but SQLite
     says "disk I/O error" instead of "database or disk is full".
     """
-    drill = ClusterDrill(workers=1)
-    await drill.start()
+    drill = await ClusterDrill(workers=1).start()
     lift_limit_command = await drill.limit_file_size()
     await drill.event("checkpoint.failed")
     await drill.alert("StreamweaveNotReady")

@@ -20,8 +20,7 @@ from streamweave_lab.runbooks.waiting import wait_until
 
 async def a_shard_is_missing() -> FireDrill:
     """The only worker is killed, so nobody can take its shards over."""
-    drill = ClusterDrill(workers=1)
-    await drill.start()
+    drill = await ClusterDrill(workers=1).start()
     await drill.end("worker-1")
     await drill.alert("StreamweaveShardMissing")
     return drill.with_parameters(add_worker_command=drill.command("start", "worker-1"))
@@ -29,8 +28,7 @@ async def a_shard_is_missing() -> FireDrill:
 
 async def the_quorum_is_lost() -> FireDrill:
     """Both workers are killed at once, as if they had shared a machine. A spare worker can be started."""
-    drill = ClusterDrill()
-    await drill.start()
+    drill = await ClusterDrill().start()
     drill.define_worker("spare")
     await drill.end(*drill.workers)
     await drill.alert("StreamweaveQuorumLost")
@@ -39,8 +37,7 @@ async def the_quorum_is_lost() -> FireDrill:
 
 async def the_scheduler_has_died() -> FireDrill:
     """The scheduler is killed. Its worker then ends by itself."""
-    drill = ClusterDrill(workers=1)
-    await drill.start()
+    drill = await ClusterDrill(workers=1).start()
     await drill.end("scheduler")
     await drill.exit_code("worker-1")
     await drill.event("scheduler.lost")
@@ -53,8 +50,7 @@ async def the_scheduler_has_died() -> FireDrill:
 
 async def a_worker_hangs() -> FireDrill:
     """One of two workers locks the SQLite store, as it does for a commit, and freezes with SIGSTOP."""
-    drill = ClusterDrill()
-    await drill.start()
+    drill = await ClusterDrill().start()
     await drill.freeze_a_worker()
     await drill.alert("StreamweaveShardMissing")
     # The runbook fills in the process id of the worker that hangs.
@@ -66,8 +62,7 @@ async def a_shard_crashes_in_a_loop() -> FireDrill:
 
     This stands in for a library that crashes on the file. Dead workers are started again, as on Kubernetes.
     """
-    drill = ClusterDrill()
-    await drill.start()
+    drill = await ClusterDrill().start()
     drill.keep_up(*drill.workers)
     repair_command = drill.crash_a_shard()
     await drill.event("shard.waiting")
@@ -79,8 +74,7 @@ async def a_shard_crashes_in_a_loop() -> FireDrill:
 
 async def add_a_worker() -> FireDrill:
     """One of two workers is gone for good, and the other one runs all shards."""
-    drill = ClusterDrill()
-    await drill.start()
+    drill = await ClusterDrill().start()
     drill.define_worker("worker-3")
     await drill.end("worker-2")
     await drill.alert("StreamweaveWorkerLost", outlasts_drill=True)
@@ -91,8 +85,7 @@ async def add_a_worker() -> FireDrill:
 
 async def a_worker_has_died() -> FireDrill:
     """SIGKILL ends one of two workers, as Linux does when memory runs out. Nobody replaces it."""
-    drill = ClusterDrill()
-    await drill.start()
+    drill = await ClusterDrill().start()
     await drill.end("worker-1")
     await drill.alert("StreamweaveWorkerLost", outlasts_drill=True)
     return drill.with_parameters(
@@ -107,8 +100,7 @@ async def shards_have_different_configurations() -> FireDrill:
 
     Then somebody reloads the configuration. The change waits behind the items of that node.
     """
-    drill = ClusterDrill(workers=1)
-    await drill.start()
+    drill = await ClusterDrill(workers=1).start()
     repair_command = await drill.hold_up_a_shard()
     drill.reload("per_second = 60")
     await drill.alert("StreamweaveConfigSkew")

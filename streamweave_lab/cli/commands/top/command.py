@@ -106,6 +106,3 @@ def watch(run: Run, console: Console, every: float, drain_timeout: float) -> Non
                     read_at = SYSTEM_CLOCK.now()
     except KeyboardInterrupt:
         return
-
-
-__all__ = ["print_once", "top", "watch"]

@@ -18,7 +18,7 @@ from rich.text import Text
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded
 from streamweave_lab.showing import printable_line
-from streamweave_lab.status.ending import ENDED, ending
+from streamweave_lab.status.ending import ENDED, Ending, ending
 from streamweave_lab.status.findings import drain_warning, enough_seconds
 from streamweave_lab.status.losses import losses_text
 
@@ -45,9 +45,8 @@ class Controls:
         """The question that the next key answers; "" if there is none."""
         self._choices: dict[str, Callable[[], None]] = {}
         """The action for each key that answers the question. Any other key means no."""
-        self._message = ""
+        self._message = Text()
         """The result of the last key."""
-        self._message_is_bad = False
         self._message_at = 0.0
         self._requests = 0
         """The number of the newest request. Only its result is shown."""
@@ -62,8 +61,14 @@ class Controls:
             else:
                 self._show("not done")
             return True
-        actions = {"d": self._drain, "p": self._pause, "r": self._reload, "c": self._checkpoint}
-        if key in actions:
+        actions = {
+            "d": self._drain,
+            "p": self._pause,
+            # Ask the run what a reload would change. `_ask_to_reload` then lets the user confirm that.
+            "r": partial(self._request, "plan", "reading the configuration", self._ask_to_reload),
+            "c": partial(self._request, "checkpoint", "saving a checkpoint"),
+        }
+        if key in actions and self._run.status().state not in ENDED:  # else the last line says how it ended
             actions[key]()
         return key not in _QUIT_KEYS
 
@@ -72,17 +77,15 @@ class Controls:
         if self._question:
             return _line(f" {printable_line(self._question)} ", "bold black on yellow")
         status = self._run.status()
-        if status.state in ENDED:
-            return _key_line([("q", "quit")]).append(*_end_text(status))
+        if end := ending(status):
+            return _key_line([("q", "quit")]).append(*_end_text(end, status))
         if self._message and SYSTEM_CLOCK.now() - self._message_at < MESSAGE_SECONDS:
             line = _key_line([(key, "") for key, _ in KEYS])  # without their names, to leave room
-            return line.append(printable_line(self._message), "bold red" if self._message_is_bad else "bold")
+            return line.append(self._message)
         paused = status.state == "paused"
         return _key_line([(key, "resume" if paused and label == "pause" else label) for key, label in KEYS])
 
     def _drain(self) -> None:
-        if self._refuse_if_ended():
-            return
         status = self._run.status()
         timeout = self._drain_timeout
         drain = partial(self._request, "drain", "draining")
@@ -98,18 +101,9 @@ class Controls:
     def _pause(self) -> None:
         if self._run.status().state == "paused":
             self._request("resume", "resuming", lambda _: self._show("resumed"))
-        elif not self._refuse_if_ended():
+        else:
             question = f"Pause {self._run.name}? It processes nothing until you resume it."
             self._confirm(question, lambda: self._request("pause", "pausing", lambda _: self._show("paused")))
-
-    def _checkpoint(self) -> None:
-        if not self._refuse_if_ended():
-            self._request("checkpoint", "saving a checkpoint")
-
-    def _reload(self) -> None:
-        """Ask the run what a reload would change. `_ask_to_reload` then lets the user confirm that."""
-        if not self._refuse_if_ended():
-            self._request("plan", "reading the configuration", self._ask_to_reload)
 
     def _ask_to_reload(self, plan: Plan) -> None:
         if plan.refused:
@@ -119,13 +113,6 @@ class Controls:
         else:
             changes = "; ".join(map(str, (*plan.changes, *plan.notes)))
             self._confirm(f"Reload? {changes}.", lambda: self._request("reload", "reloading"))
-
-    def _refuse_if_ended(self) -> bool:
-        """Return whether the run has ended, and if so, tell the user."""
-        ended = self._run.status().state in ENDED
-        if ended:
-            self._show("the run has ended")
-        return ended
 
     def _confirm(self, question: str, on_yes: Callable[[], None]) -> None:
         self._question = f"y: yes  {question}"
@@ -153,8 +140,7 @@ class Controls:
         self._run.ask(verb, **arguments).add_done_callback(answered)
 
     def _show(self, answer: str, bad: bool = False) -> None:
-        self._message = answer
-        self._message_is_bad = bad
+        self._message = Text(printable_line(answer), "bold red" if bad else "bold")
         self._message_at = SYSTEM_CLOCK.now()
 
 
@@ -173,10 +159,8 @@ def result_of(report: Drained | Reloaded | Checkpointed) -> tuple[str, bool]:
     return f"checkpoint {report.id} saved", False
 
 
-def _end_text(status: Status) -> tuple[str, str]:
+def _end_text(end: Ending, status: Status) -> tuple[str, str]:
     """Return how a run ended, and the style for it."""
-    end = ending(status)
-    assert end is not None  # noqa: S101 - it has ended
     # `end.cut` says that the run ended before its nodes had finished.
     drain_time = f" in {status.drain.seconds:.1f} s" if status.drain and not end.cut else ""
     details = printable_line(end.sentence) or "nothing was dropped"

@@ -12,10 +12,11 @@ All functions here are pure, so they are tested without a terminal.
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Sequence
+from functools import partial
 from typing import Any, TypeVar
 
 from rich.console import Group, RenderableType
-from rich.table import Table
+from rich.table import Column, Table
 from rich.text import Text
 
 from streamweave_lab.cli.commands.top.cells import fill_bar, percent, rate, time_bar, time_of_day
@@ -55,6 +56,8 @@ STATE_STYLES = {
 }
 SHARD_STYLES = {"running": "", "stopped": "bright_black", "failed": "bold red", "missing": "bold red"}
 LEVEL_MARKS = {"info": ("·", "bright_black"), "warning": ("!", "yellow"), "error": ("✗", "red")}
+_table = partial(Table, box=None, expand=True, pad_edge=False, padding=(0, 1, 0, 0), header_style="bold bright_black")
+"""Makes an empty table of these columns."""
 
 
 def frame(rated: RatedStatus, width: int, height: int = UNLIMITED, footer: Text | None = None) -> RenderableType:
@@ -73,21 +76,17 @@ def frame(rated: RatedStatus, width: int, height: int = UNLIMITED, footer: Text 
     node_lines, edge_lines, event_lines = share_lines(room, len(status.nodes), len(status.edges), len(status.events))
 
     body: list[RenderableType] = [nodes_table(rated, width, node_lines)]
-    used_lines = len(head) + node_lines + len(foot)
     if lag_lines:
         body += [Text(), lags_table(status, lag_lines)]
-        used_lines += 1 + lag_lines
     if shard_lines:
         body += [Text(), shards_table(status, shard_lines)]
-        used_lines += 1 + shard_lines
     if edge_lines > 1:  # more than the heading
         body += [Text(), edges_table(rated, width, edge_lines)]
-        used_lines += 1 + edge_lines
     if event_lines > 1:
         body += [Text(), events_table(status.events, event_lines, whole=height == UNLIMITED)]
-        used_lines += 1 + event_lines
     if footer is not None:
-        body += [Text()] * max(0, height - used_lines)  # push the footer to the last line
+        table_lines = sum(1 + lines for lines in (lag_lines, shard_lines, edge_lines, event_lines) if lines > 1)
+        body += [Text()] * (height - len(head) - node_lines - table_lines - 1)  # push the footer to the last line
     return Group(*head, *body, *foot)
 
 
@@ -123,14 +122,14 @@ def nodes_table(rated: RatedStatus, width: int, lines: int) -> Table:
     """Draw a line for each node, in the order of the graph."""
     bar_width = 24 if width >= WIDE_SCREEN else 10
     table = _table(
-        ("NODE", {"ratio": 2, "no_wrap": True, "overflow": "ellipsis"}),
-        ("STATE", {"width": 7}),
-        ("IN/S", {"width": 7, "justify": "right"}),
-        ("OUT/S", {"width": 7, "justify": "right"}),
-        ("BUSY █ BLOCKED ▒" if width >= WIDE_SCREEN else "█ ▒", {"width": bar_width}),
-        ("BUSY", {"width": 4, "justify": "right"}),
-        ("BLKD", {"width": 4, "justify": "right"}),
-        ("", {"ratio": 2, "no_wrap": True, "overflow": "ellipsis"}),
+        Column("NODE", ratio=2, no_wrap=True),
+        Column("STATE", width=7),
+        Column("IN/S", width=7, justify="right"),
+        Column("OUT/S", width=7, justify="right"),
+        Column("BUSY █ BLOCKED ▒" if width >= WIDE_SCREEN else "█ ▒", width=bar_width),
+        Column("BUSY", width=4, justify="right"),
+        Column("BLKD", width=4, justify="right"),
+        Column("", ratio=2, no_wrap=True),
     )
     marked = marks(rated.status)  # a few words, such as "bottleneck", for each node that causes a problem
     shown, left_out = most_urgent(rated.status.nodes, lines - 1, lambda node: _node_urgency(rated, node, marked))
@@ -155,12 +154,12 @@ def edges_table(rated: RatedStatus, width: int, lines: int) -> Table:
     """Draw a line for each edge: how many items wait in it, and how long it was blocked."""
     bar_width = 24 if width >= WIDE_SCREEN else 10
     table = _table(
-        ("EDGE", {"ratio": 3, "no_wrap": True, "overflow": "ellipsis"}),
-        ("", {"width": bar_width}),
-        ("QUEUED", {"justify": "right", "width": 7}),
-        ("CAPACITY", {"justify": "right", "width": 8}),
-        ("BLKD", {"justify": "right", "width": 4}),
-        ("", {"ratio": 1, "no_wrap": True, "overflow": "ellipsis"}),
+        Column("EDGE", ratio=3, no_wrap=True),
+        Column("", width=bar_width),
+        Column("QUEUED", justify="right", width=7),
+        Column("CAPACITY", justify="right", width=8),
+        Column("BLKD", justify="right", width=4),
+        Column("", ratio=1, no_wrap=True),
     )
     shown, left_out = most_urgent(rated.status.edges, lines - 1, lambda edge: _edge_urgency(rated, edge))
     for edge in shown:
@@ -180,12 +179,11 @@ def edges_table(rated: RatedStatus, width: int, lines: int) -> Table:
 
 def lags_table(status: Status, lines: int) -> Table:
     """Draw a line for each split that knows how much input waits for it, the furthest behind first."""
-    one_line: dict[str, Any] = {"no_wrap": True, "overflow": "ellipsis"}
     table = _table(
-        ("SPLIT", one_line | {"ratio": 2}),
-        ("OF", one_line | {"ratio": 1}),
-        ("WAITING", {"justify": "right", "width": 13}),
-        ("BEHIND", {"justify": "right", "width": 11}),
+        Column("SPLIT", no_wrap=True, ratio=2),
+        Column("OF", no_wrap=True, ratio=1),
+        Column("WAITING", justify="right", width=13),
+        Column("BEHIND", justify="right", width=11),
     )
     lags_and_sources = [(lag, node.name) for node in status.nodes if node.splits for lag in node.splits.lags]
     lags_and_sources.sort(key=lambda each: lag_order(each[0]))
@@ -200,9 +198,8 @@ def lags_table(status: Status, lines: int) -> Table:
 
 def shards_table(status: Status, lines: int) -> Table:
     """Draw a line for each shard: its worker, and how far it is."""
-    one_line: dict[str, Any] = {"no_wrap": True, "overflow": "ellipsis"}
-    left = [(head.upper(), one_line | ({"ratio": 1} if head == "worker" else {})) for head in LEFT_HEADINGS]
-    table = _table(*left, *((head.upper(), one_line | {"justify": "right"}) for head in RIGHT_HEADINGS))
+    left = [Column(head.upper(), no_wrap=True, ratio=1 if head == "worker" else None) for head in LEFT_HEADINGS]
+    table = _table(*left, *(Column(head.upper(), no_wrap=True, justify="right") for head in RIGHT_HEADINGS))
     shown, left_out = most_urgent(status.shards, lines - 1, lambda shard: _shard_urgency(status, shard))
     for shard in shown:
         number, state, *rest = shard_cells(shard, status)
@@ -220,10 +217,10 @@ def _shard_urgency(status: Status, shard: ShardStatus) -> tuple[bool, bool, floa
 def events_table(events: Sequence[EventStatus], lines: int, *, whole: bool = False) -> Table:
     """Draw the newest events first, each cut to one line unless `whole`."""
     table = _table(
-        ("EVENTS", {"width": 8}),
-        ("", {"width": 1}),
-        ("", {"no_wrap": True}),
-        ("", {"ratio": 1, "no_wrap": not whole, "overflow": "fold" if whole else "ellipsis"}),
+        Column("EVENTS", width=8),
+        Column("", width=1),
+        Column("", no_wrap=True),
+        Column("", ratio=1, no_wrap=not whole, overflow="fold" if whole else "ellipsis"),
     )
     for event in events[: max(0, lines - 1)]:
         mark, style = LEVEL_MARKS[event.level]
@@ -290,14 +287,6 @@ def _fill_style(fill: float) -> str:
     if fill >= 0.9:
         return "red"
     return "yellow" if fill >= 0.5 else "green"
-
-
-def _table(*columns: tuple[str, dict[str, Any]]) -> Table:
-    """Return an empty table. Each column is a title and the options for Rich's `add_column`."""
-    table = Table(box=None, expand=True, pad_edge=False, padding=(0, 1, 0, 0), header_style="bold bright_black")
-    for title, options in columns:
-        table.add_column(title, **options)
-    return table
 
 
 def _with_more_row(table: Table, left_out: int, noun: str) -> Table:

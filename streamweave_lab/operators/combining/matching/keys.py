@@ -192,7 +192,8 @@ def _why_never_equal(one: Any, other: Any) -> str | None:
         return "they have different parts; give each side one name, or give both a list with as many names"
     if (why := never_equal(one, other)) is None:
         return None
-    if INSTANT in why:  # the reason mentions a time with a zone
+    differing = (pair for pair in zip(_leaves(one), _leaves(other), strict=False) if never_equal(*pair))
+    if INSTANT in map(kind_of_value, next(differing, ())):  # a time with a zone
         return f"{why}; give both times a zone, for example in a key function, or compare them with .cast(date)"
     return f'{why}; give both one type, with types= of a file or with a key such as sw.col("id").cast(int)'
 
