@@ -68,7 +68,6 @@ from streamweave_lab.engine.starting.resume_events import announce_resume, warn_
 from streamweave_lab.errors import AbandonedError, ConfigError, RunFailedError, StateError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import how_many
-from streamweave_lab.status.document import EndCause
 from streamweave_lab.status.losses import Loss, advice_of, by_the_end, losses_text
 
 
@@ -261,10 +260,10 @@ class Execution:
         """Act on what happened in a turn of the core."""
         for fact in facts:
             match fact:
-                case Reported(event, message, level, node, quotes):
+                case Reported(event, message, level, node, quotes, details):
                     if event == "source.ended":
                         self.progress.exhausted.add(node)
-                    self.events.add(event, message, level=level, node=node, quotes=quotes)
+                    self.events.add(event, message, level=level, node=node, quotes=quotes, **details)
                 case ItemsRefused():
                     self.events.refused(fact)
                 case BarrierMet():
@@ -395,12 +394,13 @@ class Execution:
                 message += describe_drops(self.dropped)
             report_abandoned(self.name, message)
 
-    def add_end_event(
-        self, event: str, said: str, level: str, cause: EndCause | None = None, quotes: str | None = None
-    ) -> None:
-        """Add the event that says how the run ended. Its message is `said`, followed by the losses."""
+    def add_end_event(self, event: str, said: str, level: str, **details: Any) -> None:
+        """Add the event that says how the run ended. Its message is `said`, followed by the losses.
+
+        `details` are further arguments of `Events.add`.
+        """
         message = f"{said}; {losses_text(self.losses, '0 items dropped')}"
-        self.events.add(event, message, level=level, dropped=self.dropped, cause=cause, quotes=quotes)
+        self.events.add(event, message, level=level, dropped=self.dropped, **details)
 
     # --- The end itself ---
 
@@ -455,7 +455,7 @@ class Execution:
             except Exception as trouble:
                 message = f"{state.value}; how it ended cannot be described ({type(trouble).__name__})"
                 if state is State.FAILED:
-                    self.add_end_event("run.failed", message, "error")
+                    self.add_end_event("run.failed", message, "error", code="other")
                 else:
                     self.add_end_event("run.stopped", message, "error", cause="stopped")
             finally:

@@ -13,9 +13,10 @@ import shlex
 from contextlib import closing
 from typing import Literal
 
-from streamweave_lab.errors import NotAllowedError, StreamweaveError
+from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.runbooks.endings import events_in_log, last_ending
 from streamweave_lab.runbooks.incident import Change, Incident, Output
+from streamweave_lab.runbooks.questions import obstacle
 from streamweave_lab.state.find_store import as_store
 from streamweave_lab.state.outages import problem_code
 from streamweave_lab.status.document import Status
@@ -56,7 +57,7 @@ async def works_unseen(incident: Incident, log_command: str, seconds: float) -> 
     loop = asyncio.get_running_loop()
     deadline = loop.time() + seconds
     old_lines = set((await incident.look(log_command)).text.splitlines())
-    while not await _gives_status(incident):
+    while not incident.url or await obstacle(incident):
         log = (await incident.look(log_command)).text
         new_log = "\n".join(line for line in log.splitlines() if line not in old_lines)
         has_restarted = any(line.event == "run.started" for line in events_in_log(new_log))
@@ -66,13 +67,6 @@ async def works_unseen(incident: Incident, log_command: str, seconds: float) -> 
             return _has_events_but_no_end(new_log)
         await asyncio.sleep(1)
     return False
-
-
-async def _gives_status(incident: Incident) -> bool:
-    try:
-        return await incident.status() is not None
-    except NotAllowedError:  # the token is wrong or cannot be read, which the diagnosis reports
-        return False
 
 
 def _has_events_but_no_end(log: str) -> bool:

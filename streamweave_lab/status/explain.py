@@ -119,7 +119,7 @@ def explain(status: Status) -> Explained:
             for each in conditions_of(status, "node", "shards")
         ),
         *_explain_checkpoint(status),
-        *_explain_edited(status),
+        *explain_edited(status),
         *_explain_spread(status),
         *hot_shard_explanations(status),
         *_explain_formats(status),
@@ -143,7 +143,7 @@ def _explain_spread(status: Status) -> Iterator[Explanation]:
             yield Explanation("spread", node.advice, {"cause": "no key", "node": node.name})
 
 
-def _explain_edited(status: Status) -> Iterator[Explanation]:
+def explain_edited(status: Status) -> Iterator[Explanation]:
     """Return which code was edited, once for all nodes that use it, and how to go on with the new code."""
     # `node.edited` is a sentence if a function that the node uses was defined again, as in a notebook's cell.
     for notice in dict.fromkeys(node.edited for node in status.nodes if node.edited):
@@ -354,6 +354,3 @@ def _fact_text(value: Any) -> str:
     if isinstance(value, float):
         return f"{value:.15g}" if value.is_integer() else f"{value:.3f}"
     return value if isinstance(value, str) else json.dumps(value)
-
-
-__all__ = ["QUESTIONS", "Explained", "Explanation", "explain"]

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.showing import duration, how_many
 from streamweave_lab.status.diagnosis.conditions import conditions_of, sentences_on
-from streamweave_lab.status.explain import explain
+from streamweave_lab.status.explain import explain_edited
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import EventStatus, NodeStatus, Status, WorkAhead
@@ -57,9 +57,7 @@ def guarantee_findings(status: Status) -> list[str]:
 
 def edit_findings(status: Status) -> dict[str, str]:
     """Return for each node whose code was edited since the start a sentence that says what to do about it."""
-    if not any(node.edited for node in status.nodes):
-        return {}
-    return {node: f"{each.sentence}." for each in explain(status).of("edited") for node in each.facts["nodes"]}
+    return {node: f"{each.sentence}." for each in explain_edited(status) for node in each.facts["nodes"]}
 
 
 def marks(status: Status) -> dict[str, str]:

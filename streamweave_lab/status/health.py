@@ -141,6 +141,3 @@ def _readiness_changed_at(status: Status) -> float | None:
     event_names = _READY_EVENTS if status.ready else _NOT_READY_EVENTS
     fallback_time = status.started_at if status.ended_at is None else status.ended_at
     return next((event.at for event in status.events if event.event in event_names), fallback_time)
-
-
-__all__ = ["Health", "flow", "live", "public_reasons", "ready", "startup"]

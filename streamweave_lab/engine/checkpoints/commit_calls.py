@@ -79,7 +79,7 @@ class Commits:
         """Whether a call is repeated without a pause, because no event loop is there to sleep on."""
         self._is_shard = run.graph.cluster_run is not None
         """Whether the run is one of several copies of a graph on workers, which exchange items only at commits."""
-        self._links: dict[str, Link] = {}
+        self.links: dict[str, Link] = {}
         """By the name of each Committing node."""
         self._outages = {STORE: Outage("store", "the run", self.shown, partial(self._add_event, None))}
         """By node, and for the STORE: the failures of the calls that are made here."""
@@ -125,20 +125,20 @@ class Commits:
 
     def keep_journals(self, has_savepoints: Callable[[], bool]) -> None:
         """Have the sinks keep what they need to undo their rows, for as long as `has_savepoints()` is true."""
-        for link in self._links.values():
+        for link in self.links.values():
             link.has_savepoints = has_savepoints
 
     def adapt_to_save_time(self, seconds: float) -> None:
         """Let the nodes ask for checkpoints less often if the last one took many `seconds` to save."""
         if self._is_shard:  # it commits at its own pace
             return
-        for link in self._links.values():
+        for link in self.links.values():
             # After `longest_wait` seconds, a node asks for a checkpoint.
             link.longest_wait = max(_ROW_WAIT_SECONDS, seconds / _CHECKPOINT_SHARE)
 
     async def make_durable(self, snapshots: Mapping[str, NodeSnapshot]) -> None:
         """Call `make_durable` on the committing nodes. Raises: NodeError."""
-        for name in self._links.keys() & snapshots.keys():
+        for name in self.links.keys() & snapshots.keys():
             await self.call(name, self._run.core.by_name[name].node.make_durable)
 
     async def committed(self, snapshots: Mapping[str, NodeSnapshot]) -> None:
@@ -225,18 +225,14 @@ class Commits:
                 outage=self._read_outages[name] if kind == "source" else self._outages[name],
                 has_store=has_store,
                 longest_wait=inf if self._is_shard else _ROW_WAIT_SECONDS,  # a shard commits at its own pace
-                at_end=self._at_end,
+                at_end=lambda call: self._run.on_end(call),  # a bound method would keep the run alive
                 is_temporary=self._run.graph._has_temporary_store,
             )
-            self._links[name] = node._link = link
+            self.links[name] = node._link = link
             if hook is None and needs_commits(node, has_store=has_store):
                 hook = node.committed
         if hook is not None:
             self._commit_hooks[name] = hook
-
-    def is_committing(self, node: str) -> bool:
-        """Return whether a node is Committing, and so takes part in `Commits.make_durable`."""
-        return node in self._links
 
     def _call_on_loop(self, call: Callable[[], None]) -> None:
         """Make a call on the event loop. From any thread."""
@@ -245,9 +241,6 @@ class Commits:
                 call()
             elif not self._run.lifecycle.over:
                 self._run.loop.call_soon_threadsafe(call, context=Context())
-
-    def _at_end(self, call: Callable[[], object]) -> None:
-        self._run.on_end(call)
 
     def _wake(self, index: int) -> None:
         """Give the node with this index a turn soon, unless the run has failed or was stopped."""

@@ -445,7 +445,7 @@ class CheckpointScheduler:
         """In a thread: make the output of the nodes that are not `Committing` durable too, and write the checkpoint."""
         for name in cut.snapshots:
             try:
-                if not self.commits.is_committing(name):
+                if name not in self.commits.links:
                     self._run.core.by_name[name].node.make_durable()
             except user_failure() as error:
                 raise NodeError(name, error) from error
@@ -489,11 +489,16 @@ class CheckpointScheduler:
     def _record_result(self, writer: CheckpointWriter, report: Checkpointed) -> None:
         """Count a checkpoint, and add an event about it."""
         run = self._run
-        writer.note(report, self._problem_code, run.core.clock.wall())
+        writer.problem_code = None if report.committed else self._problem_code
+        writer.problem = report.problem
         if report.committed:
+            writer.committed += 1
+            writer.last_id = report.id
+            writer.last_at = run.core.clock.wall()
             content = f"everything before epoch {report.epoch}" if report.epoch else "the state at the start"
             run.events.add("checkpoint.committed", f"checkpoint {report.id} saved ({content})")
         else:
+            writer.failed += 1
             run.events.add(
                 "checkpoint.failed",
                 f"no checkpoint of epoch {report.epoch}: {report.problem}",

@@ -17,7 +17,6 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.changed_keys import LoggedState
-from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.errors import StateError, StoreHeldError, user_failure
 from streamweave_lab.showing import show, show_text
 from streamweave_lab.state.outages import is_locked_or_away
@@ -136,17 +135,6 @@ class CheckpointWriter(ABC):
 
     def leave(self) -> None:  # noqa: B027 - only a store has a lease
         """Release the store for other runs, when the checkpoint that is being written is done."""
-
-    def note(self, report: Checkpointed, code: str | None, wall: float) -> None:
-        """Count a checkpoint that was written, or has failed with `code`. `wall` is the wall time now."""
-        self.problem_code = None if report.committed else code
-        self.problem = report.problem
-        if report.committed:
-            self.committed += 1
-            self.last_id = report.id
-            self.last_at = wall
-        else:
-            self.failed += 1
 
 
 class StoreWriter(CheckpointWriter):

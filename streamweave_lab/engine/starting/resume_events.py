@@ -11,8 +11,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.snapshots.capture import UNSAVED
+from streamweave_lab.engine.core.snapshots.code_marks import nodes_with_new_code
 from streamweave_lab.engine.core.snapshots.own_state import as_attributes, left_by_earlier_runs
-from streamweave_lab.engine.resuming.describe_changes import OLD_RESULTS, say_under_the_cell, what_changed, what_is_new
+from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell, what_changed, what_is_new
 from streamweave_lab.engine.starting.begin_sinks import loss_warnings
 
 if TYPE_CHECKING:
@@ -27,7 +28,7 @@ def announce_resume(run: Execution, resume: Resume) -> None:
     if resume.differs:
         run.events.add("config.differs", resume.differs, level="warning")
     if resume.closed:  # the earlier run sent its open windows when it ended
-        run.events.add("run.windows_closed", resume.closed)
+        run.events.add("run.windows_closed", resume.closed, code=resume.reason)
         for runner in run.core.runners:
             runner.was_cut_short = True  # so that a node warns if it continues a window that was sent already
     _announce_effects_on_items(run, resume)
@@ -74,11 +75,11 @@ def _announce_changes(run: Execution, resume: Resume) -> None:
     if run.graph.cluster_run is not None:
         # This is one shard of a run on workers. All shards must say the same, so their positions are left out.
         if line := what_is_new(run.graph, resume.kept):
-            run.events.add("run.changed", line)
-    elif resume.changed:  # the notebook has shown this line already
-        run.events.add("run.changed", resume.changed)
-    else:
-        line = what_changed(run.graph, resume.kept, resume.gone)
-        run.events.add("run.changed", line)
-        if line.endswith(OLD_RESULTS):  # earlier results are from the old code, so tell a notebook's user directly
-            say_under_the_cell(run.name, line)
+            run.events.add("run.changed", line, code="new_code")
+        return
+    new_code = nodes_with_new_code(run.graph, resume.kept)
+    is_new = new_code or resume.gone or run.graph.nodes.keys() - resume.kept.keys()
+    line = resume.changed or what_changed(run.graph, resume.kept, resume.gone)
+    run.events.add("run.changed", line, code="new_code" if is_new else "same_code")
+    if new_code and not resume.changed:  # earlier results are from the old code, and the notebook has not said so yet
+        say_under_the_cell(run.name, line)

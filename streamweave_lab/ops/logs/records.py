@@ -197,10 +197,6 @@ _OWN_PREFIX = "streamweave."
 """The prefix of fields that a schema does not have."""
 
 
-def _unchanged(fields: Fields) -> Fields:
-    return fields
-
-
 def _ecs(fields: Fields) -> Fields:
     """Return the fields as in the Elastic Common Schema, with dotted names at the top level, as its loggers do."""
     renamed_by_hand = ("timestamp", "level", "message")
@@ -251,7 +247,7 @@ def _nanoseconds(timestamp: str) -> int:
     return int(at.replace(microsecond=0).timestamp()) * 1_000_000_000 + at.microsecond * 1000
 
 
-PROFILES: dict[str, Callable[[Fields], Fields]] = {"default": _unchanged, "ecs": _ecs, "otel": _otel}
+PROFILES: dict[str, Callable[[Fields], Fields]] = {"default": dict, "ecs": _ecs, "otel": _otel}
 """For each profile, the function that renames the fields."""
 
 
@@ -318,6 +314,3 @@ class RepeatLimiter:
                 # This record is written after all, so it no longer counts as suppressed.
                 records.append(replace(period.last_suppressed, suppressed=period.suppressed - 1))
         return records
-
-
-__all__ = ["PROFILES", "Record", "RepeatLimiter", "current_trace", "fields", "message", "raised"]

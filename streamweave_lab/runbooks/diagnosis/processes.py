@@ -43,6 +43,11 @@ _CAUSE_BY_KIND: dict[Kind, Cause] = {
     "drain_timed_out": Cause.END_TIMED_OUT,
     "planned": Cause.ENDED,
 }
+_CAUSE_BY_CODE: dict[str | None, Cause] = {
+    "disk_full": Cause.DISK_FULL,
+    "store_lost": Cause.STORE_LOST,
+    "damaged": Cause.DAMAGED_CHECKPOINT,
+}
 
 
 def process_findings(observed: Observations) -> Iterator[Finding]:
@@ -171,12 +176,8 @@ def _cause_of(series: Sequence[RunEnd]) -> Cause | None:
     last = series[-1]
     cause = _CAUSE_BY_KIND.get(kind_of(last))
     if cause in (Cause.NODE_FAILED, Cause.RUN_FAILED, Cause.START_REFUSED):
-        if last.problem_code == "disk_full":
-            return Cause.DISK_FULL
-        if last.problem_code == "store_lost":
-            return Cause.STORE_LOST
-        if cause is not Cause.NODE_FAILED and last.problem_code == "damaged":
-            return Cause.DAMAGED_CHECKPOINT
+        is_own_damage = cause is Cause.NODE_FAILED and last.problem_code == "damaged"  # of a node's file, not the store
+        return cause if is_own_damage else _CAUSE_BY_CODE.get(last.problem_code, cause)
     if cause is Cause.KILLED and len(series) > 1:
         return Cause.KILL_LOOP
     if cause is not Cause.ENDED:

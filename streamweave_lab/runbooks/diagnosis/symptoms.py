@@ -23,8 +23,6 @@ from streamweave_lab.status.document import NodeStatus, Status, slow_barrier
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.lag import falls_behind, lag_sentence
 
-_CAUSE_BY_NODE_TROUBLE = {"server away": Cause.SERVER_AWAY, "hanging item": Cause.HANGING_ITEM}
-_CAUSE_BY_STANDSTILL = {"time in the future": Cause.FUTURE_TIME, "same time": Cause.SAME_TIME}
 _CAUSE_BY_FAILED_WRITE: dict[str | None, Cause] = {
     "disk_full": Cause.DISK_FULL,
     "store_lost": Cause.STORE_LOST,
@@ -108,8 +106,8 @@ def _reason_symptoms(status: Status) -> Iterator[Symptom]:
 def _node_symptoms(status: Status) -> Iterator[Symptom]:
     """Yield the nodes that cannot reach their server, or whose call hangs."""
     for cause, sentence, facts in conditions_of(status, "node"):
-        if cause in _CAUSE_BY_NODE_TROUBLE:
-            yield Symptom(_CAUSE_BY_NODE_TROUBLE[cause], facts["node"], (sentence,))
+        if cause in (Cause.SERVER_AWAY, Cause.HANGING_ITEM):
+            yield Symptom(Cause(cause), facts["node"], (sentence,))
     for node in status.nodes:
         if node.splits is not None and node.splits.is_away and not node.is_away:
             yield Symptom(Cause.SERVER_AWAY, node.name, (f"{node.name} cannot reach the system that it reads",))
@@ -168,9 +166,9 @@ def _event_time_symptoms(status: Status) -> Iterator[Symptom]:
         yield Symptom(
             Cause.SILENT_SOURCE, standstill.source, (standstill.sentence, sentence), min_patiences=LONG_PATIENCES
         )
-    if standstill is not None and standstill.cause in _CAUSE_BY_STANDSTILL:
+    if standstill is not None and standstill.cause in (Cause.FUTURE_TIME, Cause.SAME_TIME):
         min_patiences = LONG_PATIENCES if standstill.cause == "same time" else 0
-        yield Symptom(_CAUSE_BY_STANDSTILL[standstill.cause], standstill.source, (standstill.sentence,), min_patiences)
+        yield Symptom(Cause(standstill.cause), standstill.source, (standstill.sentence,), min_patiences)
 
 
 def _is_held_by_quiet_split(source: NodeStatus) -> bool:

@@ -71,13 +71,25 @@ class Advice:
     __repr__ = __str__
 
 
-def offer(status: Status, cause: Cause, node: str, *, diagnosis: str, tuning: Tuning, label: str, price: str) -> Advice:
+def offer(
+    status: Status,
+    cause: Cause,
+    node: str,
+    *,
+    diagnosis: str,
+    tuning: Tuning,
+    label: str,
+    price: str,
+    warning: str = "",
+) -> Advice:
     """Return an Advice, with the lines for the program and for the file."""
     tuning = {name: {key: _plain(value) for key, value in each.items()} for name, each in tuning.items()}
     code = [f"{status.node(name).kind}({_quoted(name)}, ..., {_keywords(each)})" for name, each in tuning.items()]
     section = section_among(status.config.sources if status.config else (), status.tunable)
     tables = [_table(section, name, each) for name, each in tuning.items()]
-    return Advice(cause, node, diagnosis, tuning, label, price, "\n".join(code), "\n\n".join(tables), f"{cause}:{node}")
+    return Advice(
+        cause, node, diagnosis, tuning, label, price, "\n".join(code), "\n\n".join(tables), f"{cause}:{node}", warning
+    )
 
 
 def command_line(advice: Advice, *options: str) -> str:

@@ -180,6 +180,9 @@ def _offer(status: Status, node: NodeStatus, full: FullSlots) -> Iterator[Advice
     if (limit := full.next_limit) is not None and limit.load * min(factor, _known_demand(full) or factor) >= 1:
         price += f"; {limit.node} {'should' if _is_read_flat_out(status, node) else 'may'} then be the limit"
     in_use = "its only slot is in use" if slots == 1 else f"its {slots:,} slots are in use"
+    port = f"{node.name}.error"
+    # Otherwise one failed call ends the run, and no rollback helps then.
+    survives_refusal = node.supervision is not None or any(edge.source == port for edge in status.edges)
     yield offer(
         status,
         "slots",
@@ -188,6 +191,7 @@ def _offer(status: Status, node: NodeStatus, full: FullSlots) -> Iterator[Advice
         tuning={node.name: {"concurrency": new}},
         label=f"Raise concurrency to {new:,}",
         price=price,
+        warning="" if survives_refusal else f"if the other side refuses a call, the run fails: connect {port}",
     )
 
 
@@ -295,7 +299,8 @@ class Throughput:
         gain = after / self.before
         other = None if last.bottleneck_node == name else last.bottleneck_node
         has_room = (node.load or 0.0) < _FULL
-        if has_room and last.bottleneck_node is None and not self._calls_are_slower(node, gain):
+        calls_are_slower = gain < _GAIN and _call_seconds(node) >= 2 * self._call_seconds
+        if has_room and last.bottleneck_node is None and not calls_are_slower:
             return Finding("cured", f"{figures}; it keeps up now", after)
         # If only the rate speaks for the change, it must be clearly higher. Few calls give a rough one.
         least_gain = _GAIN if other else _least_gain(self._calls_before, calls, self._factor)
@@ -308,9 +313,6 @@ class Throughput:
             return Finding("moved", f"{figures}; now {other} is the bottleneck", after)
         still = "it is still the bottleneck" if has_room else "its slots are still all in use"
         return Finding("better", f"{figures}; {still}", after)
-
-    def _calls_are_slower(self, node: NodeStatus, gain: float) -> bool:
-        return gain < _GAIN and _call_seconds(node) >= 2 * self._call_seconds
 
 
 def _call_seconds(node: NodeStatus) -> float:

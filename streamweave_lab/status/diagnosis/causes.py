@@ -159,9 +159,8 @@ def _held_back_by(status: Status) -> Condition:
         by = status.loop.blocked_by or "something"
         return Condition("stalled loop", f"{by} blocks the event loop", {"seconds": status.loop.stalled_seconds})
     # A silent source is not the first cause while a slow node still works on its earlier items.
-    if (standstill := status.standstill) is not None and (
-        standstill.cause != "silent source" or not _bottleneck_holds_frontier(status)
-    ):
+    bottleneck_holds = status.frontier_held_by is not None and status.frontier_held_by == status.bottleneck_node
+    if (standstill := status.standstill) is not None and (standstill.cause != "silent source" or not bottleneck_holds):
         return _explain_source(status, status.node(standstill.source))
     if status.frontier_held_by is None:
         return _explain_no_holder(status)
@@ -175,11 +174,6 @@ def _held_back_by(status: Status) -> Condition:
     if holder.state == "blocked" and (blocked := _explain_blocked(status, holder)):
         return blocked
     return _explain_source(status, holder) if holder.role == "source" else _explain_step(status, holder)
-
-
-def _bottleneck_holds_frontier(status: Status) -> bool:
-    """Return whether the slowest node is also the one that holds the frontier back."""
-    return status.frontier_held_by is not None and status.frontier_held_by == status.bottleneck_node
 
 
 def _explain_no_holder(status: Status) -> Condition:
@@ -205,7 +199,7 @@ def _explain_source(status: Status, node: NodeStatus) -> Condition:
     }
     standstill = status.standstill if status.standstill and status.standstill.source == node.name else None
     if node.is_away and (trouble := trouble_of(node)) is not None:
-        return Condition(trouble.cause, trouble.text, facts | trouble.facts)
+        return trouble._replace(facts=facts | trouble.facts)
     # `newest` is the latest event time that it has sent. Splits that cannot be reached are explained further down.
     if node.newest is None and not (node.splits and node.splits.is_away):
         return Condition("missing watermark", f"{node.name} has not sent an item yet", facts)
