@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from html import escape
 
-from streamweave_lab.showing import printable
+from streamweave_lab.showing import how_many, printable
 
 
 @dataclass(frozen=True)
@@ -28,8 +28,7 @@ class KeyValue:
     def __str__(self) -> str:
         details = [self.basis] if self.basis else []
         if self.items is not None:
-            plural = "" if self.items == 1 else "s"
-            details.append(f"{self.items:,} item{plural}")
+            details.append(how_many(self.items, "item"))
         text = f"{self.window}: {self.value}" if self.window else self.value
         return f"{text}  ({'; '.join(details)})" if details else text
 

@@ -25,7 +25,7 @@ def status(*parts, workers=("a:1", "b:2"), events=()):
     return Status(
         graph="shop", state="running", ready=True, reasons=(), host="cluster", taken_at=NOW, nodes=(), edges=(),
         shards=[ShardStatus(shard=number, **facts) for number, facts in enumerate(parts)],
-        events=[EventStatus(at=at, event=name, level="info", message=text) for at, name, text in events],
+        events=[EventStatus(at=at, event=name, level="info", message=text, subject="b:2") for at, name, text in events],
         cluster=ClusterStatus(workers=workers, **health),
     )  # fmt: skip
 

@@ -35,11 +35,6 @@ def read_losses(core: Core) -> tuple[Loss, ...]:
     return tuple(losses)
 
 
-def _is_unwatched() -> bool:
-    """Return whether this process is no notebook, and has no log that would show the events of its runs."""
-    return not in_kernel() and not is_process_observed()
-
-
 def has_no_viewer(run: object) -> bool:
     """Return whether no console or log has shown the losses of this run."""
     if in_kernel():  # this process is a notebook's kernel
@@ -54,7 +49,8 @@ def warn_if_unwatched(run_name: str, event: EventStatus) -> None:
     given at once, because the run may never end.
     """
     is_wait_over_or_close_failed = event.event.endswith((".continued", ".close_failed"))
-    if (warns_of_data(event.event, event.level) or is_wait_over_or_close_failed) and _is_unwatched():
+    is_watched = in_kernel() or is_process_observed()  # by a notebook or a log
+    if (warns_of_data(event.event, event.level) or is_wait_over_or_close_failed) and not is_watched:
         warn(f"run {run_name!r}: {event.message}")
 
 

@@ -14,6 +14,7 @@ from streamweave_lab.status.counters import DECLARED
 from streamweave_lab.status.document import SplitsStatus, Status
 from streamweave_lab.status.losses import Loss
 from streamweave_lab.status.outside import Delivery, ServerStatus
+from streamweave_lab.status.shards.splits import splits_of
 
 
 class Summary(NamedTuple):
@@ -41,7 +42,7 @@ def summary_of(status: Status) -> Summary:
     return Summary(
         status,
         losses=status.losses,
-        splits={node.name: node.splits for node in status.nodes if node.splits},
+        splits=splits_of(status),
         columns_notes={node.name: node.columns_note for node in status.nodes if node.columns_note},
         servers={node.name: node.server for node in status.nodes if node.server},
         deliveries={node.name: node.delivery for node in status.nodes if node.delivery},

@@ -17,7 +17,7 @@ from math import inf
 
 from streamweave_lab.graph.split_facts import MOST_LISTED, SplitState
 from streamweave_lab.showing import how_many, show
-from streamweave_lab.status.document import HoldingSplit, SplitsStatus, SplitStatus
+from streamweave_lab.status.document import HoldingSplit, SplitsStatus, SplitStatus, Status
 from streamweave_lab.status.lag import limited
 
 _ACTIVITY_BY_STATE: dict[SplitState, str] = {
@@ -26,6 +26,11 @@ _ACTIVITY_BY_STATE: dict[SplitState, str] = {
     "unopened": "has not been opened yet",
 }
 """The states of a split that has items, and the words for each."""
+
+
+def splits_of(status: Status) -> dict[str, SplitsStatus]:
+    """Return the splits of each source that has some, by its name."""
+    return {node.name: node.splits for node in status.nodes if node.splits is not None}
 
 
 def holding_split(source: str, splits: SplitsStatus | None) -> HoldingSplit | None:

@@ -21,6 +21,7 @@ from streamweave_lab.runbooks.diagnosis.spans import lasting_findings
 from streamweave_lab.runbooks.endings import last_ending, process_ends
 from streamweave_lab.runbooks.incident import Incident, Output
 from streamweave_lab.status.document import EventStatus
+from streamweave_lab.status.older import completed
 from streamweave_lab.status.run_end import RunEnd
 from streamweave_lab.testing.loop import run_virtual
 from tests.recording.shop import ended, shop
@@ -64,7 +65,7 @@ def healthy():
 
 
 def told(sight, event, message="", level="warning"):
-    happened = EventStatus(at=sight.now - 30, event=event, level=level, message=message)
+    happened = completed(EventStatus(at=sight.now - 30, event=event, level=level, message=message))  # as in a record
     return replace(sight, status=sight.status.model_copy(update={"events": (happened,)}))
 
 
