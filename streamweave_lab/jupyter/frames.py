@@ -135,6 +135,7 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         "causes": list(status.causes),
         "stale": None if status.stale_seconds is None else int(status.stale_seconds),
         "bottleneck": status.bottleneck,
+        "slow_why": status.bottleneck_why,
         "slow_edge": status.bottleneck_edge,
         "slowest": status.bottleneck_node,
         "standstill": status.standstill and status.standstill.model_dump(),

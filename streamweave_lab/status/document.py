@@ -26,8 +26,8 @@ from pydantic import BaseModel, ConfigDict, computed_field
 from streamweave_lab.graph.split_facts import SplitState
 from streamweave_lab.showing import how_many, printable, raised_where
 from streamweave_lab.status.condition import ReasonCause, reasons_of
-from streamweave_lab.status.counters import DECLARED, OF_ALL_NODES, NodeCounter
 from streamweave_lab.status.full_slots import FullSlots
+from streamweave_lab.status.graph_lines import graph_lines
 from streamweave_lab.status.lateness.figures import LateFigures
 from streamweave_lab.status.losses import Loss, losses_of_node
 from streamweave_lab.status.outside import Delivery, ServerStatus, SplitLag
@@ -571,6 +571,21 @@ class Status(_Document):
     """The node that slows the graph down, in one sentence; None if all nodes keep up with their input."""
     bottleneck_edge: str | None = None
     """The edge on which items wait for that node, such as "parse.out -> delays.in"; None if it is a source."""
+    bottleneck_node: str | None = None
+    """The name of the node in `bottleneck`. It is judged from the last two seconds, by the first rule that fits:
+
+    1. The nodes used three quarters of the event loop's time, and one of them always had work: it is the node with the
+       largest `load`, which may be a source.
+    2. A node used 90 % of its `slots`: it is that node.
+    3. Senders waited for a node most of the time: it is the busiest of that node and those after it. If none is busy,
+       it is that node, which may be waiting to restart after a failure.
+    4. An async source that has a `total` or `backlog` brought too little: it is that source. Without these, the run
+       cannot tell a slow source from one that has no items.
+
+    Otherwise it is None, because all nodes keep up with their input.
+    """
+    bottleneck_why: str | None = None
+    """The end of the sentence in `bottleneck`, which gives the reason."""
     config: ConfigStatus | None = None
     nodes: tuple[NodeStatus, ...]
     """In topological order, sources first."""
@@ -593,19 +608,6 @@ class Status(_Document):
     document is, except `ready`, `reasons` and `causes`. None if the process answers."""
     progress: ProgressStatus | None = None
     """None in the Status of an older release."""
-    bottleneck_node: str | None = None
-    """The name of the node in `bottleneck`. It is judged from the last two seconds, by the first rule that fits:
-
-    1. The nodes used three quarters of the event loop's time, and one of them always had work: it is the node with the
-       largest `load`, which may be a source.
-    2. A node used 90 % of its `slots`: it is that node.
-    3. Senders waited for a node most of the time: it is the busiest of that node and those after it. If none is busy,
-       it is that node, which may be waiting to restart after a failure.
-    4. An async source that has a `total` or `backlog` brought too little: it is that source. Without these, the run
-       cannot tell a slow source from one that has no items.
-
-    Otherwise it is None, because all nodes keep up with their input.
-    """
     standstill: Standstill | None = None
     """None unless a source keeps event time from advancing. Its `cause` is one of these:
 
@@ -670,8 +672,6 @@ LONG_SECONDS = 10.0
 
 BARRIER_NAMES = {"checkpoint": "a checkpoint", "configuration": "a new configuration", "suspend": "the suspend"}
 
-_RUNNING = {"idle", "busy", "blocked"}
-
 
 def text_of(status: Status) -> str:
     """Return one line for the run, one for each node, and one for each edge on which items wait or were dropped.
@@ -679,10 +679,9 @@ def text_of(status: Status) -> str:
     If the run has shards, one line counts them. The text has no clock and no rate, so that it changes only when
     something happens.
     """
-    lines = [_run_line(status), *_aligned_lines([_node_cells(node) for node in status.nodes])]
+    lines = [_run_line(status), *graph_lines(status)]
     if status.shards:
         lines.insert(1, f"  {shards_text(status)}")
-    lines += [f"  {edge}" for edge in filter(None, map(_edge_line, status.edges))]
     return printable("\n".join(lines))
 
 
@@ -747,37 +746,3 @@ def _checkpoint_problems(status: Status) -> str:
         text = f"; the last checkpoint failed ({checkpoint.failed:,} so far): {checkpoint.problem}"
     slow = slow_barrier(status)
     return text if slow is None else f"{text}; {slow}"
-
-
-def _node_cells(node: NodeStatus) -> list[str]:
-    """Return the cells of a node's line. Idle, busy and blocked alternate quickly, so all are shown as running."""
-    facts = [_port_counts("in", node.items_in), _port_counts("out", node.items_out), *_unusual_counts(node)]
-    state = "running" if node.state in _RUNNING else node.state
-    return [node.name, node.kind, state, " · ".join(fact for fact in facts if fact)]
-
-
-def _unusual_counts(node: NodeStatus) -> list[str]:
-    """Return the counts that are 0 in a run without trouble."""
-    results = "windows" if "makes windows" in node.traits else "results"
-    shown = (*OF_ALL_NODES, NodeCounter("held", "{count} held"), *DECLARED)
-    return [each.said(count, results) for each in shown if each.words and (count := getattr(node, each.field))]
-
-
-def _port_counts(default_port: str, items: dict[str, int]) -> str:
-    """Return the items by port, such as `in 12`, or `out 12, late 3` if several ports have seen items."""
-    shown = {port: count for port, count in items.items() if count or port == default_port}
-    return ", ".join(f"{port} {count:,}" for port, count in shown.items())
-
-
-def _edge_line(edge: EdgeStatus) -> str | None:
-    if not (edge.queued or edge.dropped):
-        return None
-    dropped = f", {edge.dropped:,} dropped" if edge.dropped else ""
-    return f"{edge.name}: {edge.queued:,} of {edge.capacity:,} queued{dropped}"
-
-
-def _aligned_lines(rows: list[list[str]]) -> list[str]:
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return [
-        "  " + "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows
-    ]

@@ -137,6 +137,7 @@ def _with_facts(status: Status) -> Status:
             "events": tuple(map(completed, status.events)),
             "nodes": tuple(node.model_copy(update={"traits": _TRAITS.get(node.kind, ())}) for node in status.nodes),
             "with_old_code": tuple(node.name for node in status.nodes if "still uses the old code" in node.edited),
+            "bottleneck_why": status.bottleneck and status.bottleneck.split(" is the bottleneck: ")[-1],
             "loop": status.loop.model_copy(update=blocker),
             "checkpoint": status.checkpoint and _with_problem_code(status.checkpoint),
             "shards": tuple(map(_with_problem_code, status.shards)),

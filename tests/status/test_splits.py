@@ -200,7 +200,7 @@ def test_a_source_whose_splits_all_have_nothing_is_silent(shards: int) -> None:
     status = seen(counted(Topic({"old.log": [100], "new.log": [200]})), shards=shards)
     assert (status.standstill.cause, status.standstill.split) == ("silent source", None)
     assert "any split" in status.standstill.sentence
-    assert not shards or nodes_of_shard(status)[0].splits.listed == ()
+    assert not shards or nodes_of_shard(status, {status.nodes[0].name})[0].splits.listed == ()
 
 
 @pytest.mark.parametrize(("others", "cause"), [((), "time in the future"), (("b.log",), None)])

@@ -54,7 +54,9 @@ def live_status(
             "tunable": tunable_status(plan.graph, cluster.config, cluster.reloads),
             "with_old_code": nodes_with_old_code(cluster.lifecycle),
             "events": cluster.events.newest,
-            "shards": tuple(shard.document(has_versions=has_versions) for shard in roster.shards.values()),
+            "shards": tuple(
+                shard.document(plan.graph.nodes, has_versions=has_versions) for shard in roster.shards.values()
+            ),
             "cluster": health,
             "hot_shards": hot_shards(plan, roster.statuses(), key_summaries),
             "previous_run": cluster.recording and cluster.recording.previous,  # None if the run is not recorded

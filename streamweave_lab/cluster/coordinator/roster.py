@@ -8,7 +8,7 @@ which nobody answers in time is *missing*. The roster adds an event for each suc
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -70,8 +70,8 @@ class KnownShard:
             return "missing"
         return "starting" if self.status is None else self.status.state
 
-    def document(self, *, has_versions: bool = True) -> ShardStatus:
-        """Return its part of the Status. A run `has_versions` once it has a configuration."""
+    def document(self, nodes: Container[str], *, has_versions: bool = True) -> ShardStatus:
+        """Return its part of the Status, with these `nodes`. A run `has_versions` once it has a configuration."""
         status = self.status
         problem = self.answer.problem
         config_version = self.answer.config_version if has_versions else 0
@@ -87,7 +87,7 @@ class KnownShard:
             lag=None if status is None else status.lag,
             committed_at=None if status is None or status.checkpoint is None else status.checkpoint.last_at,
             heard_at=self.answer_wall_time,
-            nodes=() if status is None else nodes_of_shard(status),
+            nodes=() if status is None else nodes_of_shard(status, nodes),
         )
 
 

@@ -14,6 +14,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from math import inf
 from typing import Any, TypeVar
 
@@ -71,8 +72,8 @@ async def step(cluster: Coordinator, items: int | None, until: float | None, tim
     sources: Counter[str] = Counter()  # the items of this step, by source
     ended_by = None
     # The shard whose sources have sent the fewest items comes first, so that repeated steps take turns.
-    for shard in sorted(cluster.roster.answering(), key=_items_from_sources):
-        has_open_source = _items_from_sources(shard) < inf
+    for shard in sorted(cluster.roster.answering(), key=partial(_items_from_sources, cluster)):
+        has_open_source = _items_from_sources(cluster, shard) < inf
         if has_open_source and not target.is_reached(sources.total(), frontier=None):
             items_left = items - sources.total() if items else items
             report = await cluster.ask(shard, _step, items_left, until, timeout, seconds=timeout + MARGIN_SECONDS)
@@ -178,9 +179,10 @@ async def _ask_all_shards_of_node(cluster: Coordinator, question: NodeQuestion[T
     return question.combined(parts)
 
 
-def _items_from_sources(shard: KnownShard) -> float:
+def _items_from_sources(cluster: Coordinator, shard: KnownShard) -> float:
     """Return how many items the sources of a shard have brought in; infinity if it has no source that could."""
-    sent = [node.sent for node in shard.document().nodes if node.role == "source" and node.state != "ended"]
+    nodes = shard.document(cluster.plan.graph.nodes).nodes
+    sent = [node.sent for node in nodes if node.role == "source" and node.state != "ended"]
     return sum(sent) if sent else inf
 
 

@@ -33,6 +33,7 @@ from streamweave_lab.engine.replacing.notebook_edits import nodes_with_old_code
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
 from streamweave_lab.status.condition import readiness
+from streamweave_lab.status.diagnosis.bottleneck import bottleneck_fields
 from streamweave_lab.status.diagnosis.in_flight import work_ahead
 from streamweave_lab.status.document import (
     STATUS_VERSION,
@@ -88,7 +89,6 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> _FirstStep:
     frontier, frontier_holder = _frontier_and_holder(core)
     estimates = _recent_estimates(run, state.value, now) if reuses_estimates else _estimate(run, state.value, now)
     diagnosis = estimates.diagnosis
-    bottleneck_node, bottleneck_edge, bottleneck_sentence = diagnosis.bottleneck or (None, None, None)
     status = document(
         Status,
         status_version=STATUS_VERSION,
@@ -103,8 +103,7 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> _FirstStep:
         frontier=frontier,
         frontier_held_by=frontier_holder,
         lag=None,
-        bottleneck=bottleneck_sentence,
-        bottleneck_edge=bottleneck_edge,
+        **bottleneck_fields(diagnosis.bottleneck),
         config=config_status(run.config, run.reloads),
         nodes=(),
         edges=(),
@@ -119,7 +118,6 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> _FirstStep:
         cluster=None,
         stale_seconds=None,
         progress=estimates.progress,
-        bottleneck_node=bottleneck_node,
         standstill=diagnosis.standstill,
         to_drain=diagnosis.to_drain,
         frontier_split=diagnosis.split,

@@ -17,7 +17,7 @@ from math import inf
 from typing import Any
 
 from streamweave_lab.graph.drawing.shape import split_port
-from streamweave_lab.status.diagnosis.bottleneck import EdgeUse, NodeUse, find_bottleneck
+from streamweave_lab.status.diagnosis.bottleneck import EdgeUse, NodeUse, bottleneck_fields, find_bottleneck
 from streamweave_lab.status.diagnosis.causes import trouble_of
 from streamweave_lab.status.diagnosis.in_flight import Workload, gain_of, work_ahead
 from streamweave_lab.status.diagnosis.standstill import LOSING, SILENT_SECONDS, first_of, quiet_split, silent_splits
@@ -86,13 +86,10 @@ def diagnosis_of(
     unreachable = {each.name for each in nodes if each.is_away}  # their server does not answer
     hanging = {each.name for each in nodes if (trouble := trouble_of(each)) and trouble.cause == "hanging item"}
     bottleneck = find_bottleneck(node_uses, edge_uses, loads.busiest_loop, unreachable, hanging)
-    node, edge, sentence = bottleneck or (None, None, None)
     sources = {each.name: each for each in nodes if each.role == "source"}
     lowest = _lowest_frontier(sources, shards)
     return {
-        "bottleneck": sentence,
-        "bottleneck_node": node,
-        "bottleneck_edge": edge,
+        **bottleneck_fields(bottleneck),
         "standstill": first_of(_standstills(sources, shards, lowest)),
         "frontier_split": _frontier_split(sources, shards, lowest),
         "to_drain": work_ahead(_workloads(nodes, edges)),

@@ -57,7 +57,14 @@ class Bottleneck(NamedTuple):
     node: str
     edge: str | None
     """The edge on which items wait for it; None for a source."""
-    sentence: str
+    why: str
+
+
+def bottleneck_fields(bottleneck: Bottleneck | None) -> dict[str, str | None]:
+    """Return the fields of a Status about its bottleneck."""
+    node, edge, why = bottleneck or (None, None, None)
+    sentence = why and f"{node} is the bottleneck: {why}"
+    return {"bottleneck": sentence, "bottleneck_edge": edge, "bottleneck_node": node, "bottleneck_why": why}
 
 
 def find_bottleneck(
@@ -76,13 +83,13 @@ def find_bottleneck(
         return Bottleneck(
             blocked_edge.receiver,
             blocked_edge.name,
-            f"{blocked_edge.receiver} is the bottleneck: it cannot reach its server",
+            "it cannot reach its server",
         )
     bottleneck = _find_by_load(nodes, edges, loop_load)
     if bottleneck is not None and bottleneck.node in away:
-        return bottleneck._replace(sentence=f"{bottleneck.node} is the bottleneck: it cannot reach its server")
+        return bottleneck._replace(why="it cannot reach its server")
     if bottleneck is not None and bottleneck.node in hanging:
-        return bottleneck._replace(sentence=f"{bottleneck.node} is the bottleneck: a call hangs")
+        return bottleneck._replace(why="a call hangs")
     return bottleneck
 
 
@@ -110,9 +117,7 @@ def _find_by_load(nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load:
         # The nodes get little of the loop's time, because other code uses it too.
         return _describe(_busiest(on_loop), edges)
     if slow_sources := [node for node in nodes if node.is_starved_source and node.occupied <= _SOMETIMES]:
-        return Bottleneck(
-            slow_sources[0].name, None, f"{slow_sources[0].name} is the bottleneck: it brings its items in too slowly"
-        )
+        return Bottleneck(slow_sources[0].name, None, "it brings its items in too slowly")
     return None
 
 
@@ -158,4 +163,4 @@ def _describe(node: NodeUse, edges: Sequence[EdgeUse], *, is_working: bool = Tru
     else:
         why = "its only slot is in use" if node.slots == 1 else f"its {node.slots:,} slots are in use"
     edge_name = None if edge is None else edge.name
-    return Bottleneck(node.name, edge_name, f"{node.name} is the bottleneck: {why}")
+    return Bottleneck(node.name, edge_name, why)

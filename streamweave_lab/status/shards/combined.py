@@ -12,12 +12,13 @@ nodes, and shows the edge as the user drew it.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Any, Literal, TypeVar
 
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
+from streamweave_lab.status.condition import Condition, readiness, reason, reasons_of
 from streamweave_lab.status.counters import COUNTERS, DECLARED, OF_ALL_NODES
 from streamweave_lab.status.delivery import deliveries, weakest
 from streamweave_lab.status.diagnosis.across_shards import Loads, diagnosis_of
@@ -30,7 +31,6 @@ from streamweave_lab.status.document import (
     LoopStatus,
     NodeState,
     NodeStatus,
-    ReasonCause,
     RunState,
     Status,
 )
@@ -132,16 +132,14 @@ def combine(
     is_unknown = any(status.frontier is None and status.frontier_split is not None for status in relevant)
     frontier = None if is_unknown else _min_known(status.frontier for status in relevant)
     newest = _max_known(node.newest for node in nodes)
-    events = _events_of_graph(event for status in statuses for event in status.events)
+    events = _events_of_graph(graph, (event for status in statuses for event in status.events))
     lag = None if frontier is None or newest is None else max(0.0, newest - frontier)
     ended_at = _max_known(status.ended_at for status in statuses) if state in ("stopped", "failed") else None
     tunable = {name: arguments for status in statuses for name, arguments in status.tunable.items()}
     sums = Status(
         graph=graph.name,
         state=state,
-        ready=not reasons and state == "running",
-        reasons=tuple(reason for reason, _ in reasons),
-        causes=tuple(cause for _, cause in reasons),
+        **readiness(*reasons),
         host="virtual",
         taken_at=max((status.taken_at for status in statuses), default=0.0),
         started_at=_min_known(status.started_at for status in statuses),
@@ -149,7 +147,8 @@ def combine(
         uptime=max((status.uptime for status in statuses), default=0.0),
         frontier=frontier,
         frontier_held_by=next(
-            (_user_node_name(status.frontier_held_by) for status in statuses if status.frontier == frontier), None
+            (_user_node_name(graph, status.frontier_held_by) for status in statuses if status.frontier == frontier),
+            None,
         ),
         lag=lag,
         config=min(  # the oldest version that a shard still uses
@@ -159,33 +158,29 @@ def combine(
         edges=edges,
         events=tuple(events[:_MAX_EVENTS]),
         loop=max((status.loop for status in statuses), key=lambda loop: loop.lag_seconds, default=LoopStatus()),
-        drain=_combine_drains(statuses),
-        checkpoint=_combine_checkpoints(statuses),
+        drain=_combine_drains(graph, statuses),
+        checkpoint=_combine_checkpoints(graph, statuses),
         epoch=max((status.epoch for status in statuses), default=0),
         awaited=max((status.awaited for status in statuses if status.awaited), key=_seconds_ahead, default=None),
         pause=next((status.pause for status in statuses if status.pause), None),
         tunable={name: tunable[name] for name in graph.nodes if name in tunable},
         **diagnosis_of(nodes, edges, statuses, loads),
     )
-    return sums.model_copy(update={"progress": progress_of(sums)})
+    return sums.model_copy(update={"ready": sums.ready and state == "running", "progress": progress_of(sums)})
 
 
-def _reasons_of_shards(shards: Mapping[int, Status], run_state: RunState) -> list[tuple[str, ReasonCause]]:
-    """Return why the run is not ready: the reasons of its shards, each with its cause."""
+def _reasons_of_shards(shards: Mapping[int, Status], run_state: RunState) -> list[Condition]:
+    """Return why the run is not ready: the reasons of its shards."""
     if not shards:
-        return [("starting: no worker has answered yet", "starting")]
-    reasons: list[tuple[str, ReasonCause]] = []
-    for shard, status in shards.items():
-        if status.state == "stopped" and run_state != "stopped":
-            continue  # it is done before the others, which is no problem
-        for reason, cause in zip(status.reasons, status.causes, strict=False):
-            reasons.append((f"shard {shard}: {reason}", cause))
-    return reasons
+        return [reason("starting", "starting: no worker has answered yet")]
+    # A shard that is done before the others is no problem.
+    relevant = (shard for shard in shards if shards[shard].state != "stopped" or run_state == "stopped")
+    return [each.on_shard(shard) for shard in relevant for each in reasons_of(shards[shard])]
 
 
-def nodes_of_shard(status: Status) -> tuple[NodeStatus, ...]:
-    """Return the nodes of the graph in the Status of a shard, without the ends of edges between shards."""
-    return tuple(_without_details(node) for node in status.nodes if not node.name.endswith((SEND, RECEIVE)))
+def nodes_of_shard(status: Status, names: Container[str]) -> tuple[NodeStatus, ...]:
+    """Return the nodes of a shard that have the graph's `names`, and not the ends of edges between shards."""
+    return tuple(_without_details(node) for node in status.nodes if node.name in names)
 
 
 def _without_details(node: NodeStatus) -> NodeStatus:
@@ -215,11 +210,11 @@ _ABOUT_SHARDS = frozenset({"checkpoint.committed", "run.started"})
 """Events that every shard has, and that say nothing about the whole graph."""
 
 
-def _events_of_graph(events: Iterable[EventStatus]) -> list[EventStatus]:
+def _events_of_graph(graph: Graph, events: Iterable[EventStatus]) -> list[EventStatus]:
     """Return the events about the graph, newest first. One that all shards have, such as a drain, appears once."""
     unique: dict[tuple[str, str] | int, EventStatus] = {}
     for event in sorted(events, key=lambda event: -event.at):
-        if event.event in _ABOUT_SHARDS or (event.node or "").endswith((SEND, RECEIVE)):
+        if event.event in _ABOUT_SHARDS or (event.node and event.node not in graph.nodes):
             continue
         is_shared = event.event.startswith("run.") or event.event in LOSS_WARNINGS
         key = (event.event, event.message) if is_shared else id(event)  # by `id`, no event equals another
@@ -227,9 +222,9 @@ def _events_of_graph(events: Iterable[EventStatus]) -> list[EventStatus]:
     return list(unique.values())
 
 
-def _user_node_name(name: str | None) -> str | None:
+def _user_node_name(graph: Graph, name: str | None) -> str | None:
     """Return `name`, unless it is a helper node such as "a.out.to.b.in.send". Then return its sender, "a"."""
-    if name is None or ".to." not in name:
+    if name is None or name in graph.nodes:
         return name
     sending_port = name.partition(".to.")[0]
     return sending_port.rpartition(".")[0]
@@ -269,6 +264,7 @@ def _combine_node(
         frontier=_min_known(each.frontier for each in parts),
         newest=_max_known(each.newest for each in parts),
         guarantee=next((each.guarantee for each in parts), None),
+        traits=next((each.traits for each in parts), ()),
         supervision=next((each.supervision for each in parts), None),
         dropped_by=sum_counts(each.dropped_by for each in parts),
         quiet_seconds=_min_known(each.quiet_seconds for each in parts),
@@ -381,7 +377,7 @@ def continued(earlier: Status, status: Status) -> Status:
     )
 
 
-def _combine_drains(shards: Sequence[Status]) -> DrainStatus | None:
+def _combine_drains(graph: Graph, shards: Sequence[Status]) -> DrainStatus | None:
     drains = [status.drain for status in shards if status.drain is not None]
     if not drains:
         return None
@@ -391,13 +387,11 @@ def _combine_drains(shards: Sequence[Status]) -> DrainStatus | None:
         seconds=max(drain.seconds for drain in drains),
         timeout=_max_known(drain.timeout for drain in drains),
         dropped=sum_counts(drain.dropped for drain in drains),
-        held_by=tuple(
-            dict.fromkeys(node for drain in drains for node in drain.held_by if not node.endswith((SEND, RECEIVE)))
-        ),
+        held_by=tuple(dict.fromkeys(node for drain in drains for node in drain.held_by if node in graph.nodes)),
     )
 
 
-def _combine_checkpoints(shards: Sequence[Status]) -> CheckpointStatus | None:
+def _combine_checkpoints(graph: Graph, shards: Sequence[Status]) -> CheckpointStatus | None:
     checkpoints = [status.checkpoint for status in shards if status.checkpoint is not None]
     if not checkpoints:
         return None
@@ -408,11 +402,10 @@ def _combine_checkpoints(shards: Sequence[Status]) -> CheckpointStatus | None:
         last_id=_max_known(each.last_id for each in checkpoints),
         last_at=_min_known(each.last_at for each in checkpoints),
         problem=next((each.problem for each in checkpoints if each.problem), None),
+        problem_code=next((each.problem_code for each in checkpoints if each.problem), None),
         resumed_from=_max_known(each.resumed_from for each in checkpoints),
         positions={
-            name: n
-            for name, n in sum_counts(each.positions for each in checkpoints).items()
-            if not name.endswith(RECEIVE)
+            name: n for name, n in sum_counts(each.positions for each in checkpoints).items() if name in graph.nodes
         },
     )
 

@@ -127,7 +127,7 @@ def test_examples_keep_no_item_alive():
 def test_the_refusals_of_shards_add_up_and_keep_their_examples_through_a_takeover():
     one, other = (graph_of(items).run_to_end().status() for items in ([0, 10, 7], [20]))
     assert counts(combine(graph_of([]), {0: one, 1: other})) == [("ValueError", 3), ("ZeroDivisionError", 1)]
-    assert not any(node.refusals for node in nodes_of_shard(one))
+    assert not any(node.refusals for node in nodes_of_shard(one, {node.name for node in one.nodes}))
     assert counts(continued(one, other.model_copy(update={"state": "running"}))) == counts(one)
     (exact,) = continued(one, other).node("parse").refusals
     assert (exact.count, len(exact.examples)) == (1, 3)

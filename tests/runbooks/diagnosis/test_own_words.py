@@ -167,6 +167,12 @@ def test_an_empty_subclass_gets_the_same_diagnosis_and_advice():
     assert found(*subclasses) == found(*classes) == (["slow node", "doubtful data", "slots"], "slow node")
 
 
+@pytest.mark.parametrize("name", ["mail", "mail.send", "a.to.b.receive"])
+def test_a_node_that_is_named_like_a_hidden_one_keeps_its_failure_on_shards(name):
+    graph = sw.Graph("shop", orders() >> sw.ForEach(name, lambda n: 1 / (n - 1)))
+    assert cause_in(combine(graph, {0: status_after(3, graph)})) == "node failed"
+
+
 def test_a_delay_is_said_to_wait_for_the_clock():
     status = status_after(5.5, sw.Graph("shop", orders() >> sw.Delay("later", 60) >> sw.Count("out")))
     assert (
@@ -188,7 +194,7 @@ def test_errors_have_their_codes_by_class_number_and_cause(tmp_path):
     wrapped.__cause__ = locked.value
     errors = {
         "locked": wrapped,
-        "damaged": pickle.loads(pickle.dumps(StateError("", code="damaged"))),  # noqa: S301 - as a worker sends it
+        "damaged": pickle.loads(pickle.dumps(StateError("", code="damaged"))),  # as a worker sends it
         "not_writable": OSError(errno.EROFS, ""),
         "away": AwayError("disk is full"),
         "interrupted": KeyboardInterrupt(),

@@ -61,7 +61,7 @@ class Controls:
             else:
                 self._show("not done")
             return True
-        actions = {
+        actions: dict[str, Callable[[], None]] = {
             "d": self._drain,
             "p": self._pause,
             # Ask the run what a reload would change. `_ask_to_reload` then lets the user confirm that.

@@ -1,0 +1,52 @@
+"""Write the nodes and edges of a Status as aligned lines, which `print(run.status())` shows below its headline."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from streamweave_lab.status.counters import DECLARED, OF_ALL_NODES, NodeCounter
+
+if TYPE_CHECKING:
+    from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
+
+_RUNNING = {"idle", "busy", "blocked"}
+
+
+def graph_lines(status: Status) -> list[str]:
+    """Return a line for each node, and one for each edge on which items wait or were dropped."""
+    edges = [f"  {edge}" for edge in filter(None, map(_edge_line, status.edges))]
+    return [*_aligned_lines([_node_cells(node) for node in status.nodes]), *edges]
+
+
+def _node_cells(node: NodeStatus) -> list[str]:
+    """Return the cells of a node's line. Idle, busy and blocked alternate quickly, so all are shown as running."""
+    facts = [_port_counts("in", node.items_in), _port_counts("out", node.items_out), *_unusual_counts(node)]
+    state = "running" if node.state in _RUNNING else node.state
+    return [node.name, node.kind, state, " · ".join(fact for fact in facts if fact)]
+
+
+def _unusual_counts(node: NodeStatus) -> list[str]:
+    """Return the counts that are 0 in a run without trouble."""
+    results = "windows" if "makes windows" in node.traits else "results"
+    shown = (*OF_ALL_NODES, NodeCounter("held", "{count} held"), *DECLARED)
+    return [each.said(count, results) for each in shown if each.words and (count := getattr(node, each.field))]
+
+
+def _port_counts(default_port: str, items: dict[str, int]) -> str:
+    """Return the items by port, such as `in 12`, or `out 12, late 3` if several ports have seen items."""
+    shown = {port: count for port, count in items.items() if count or port == default_port}
+    return ", ".join(f"{port} {count:,}" for port, count in shown.items())
+
+
+def _edge_line(edge: EdgeStatus) -> str | None:
+    if not (edge.queued or edge.dropped):
+        return None
+    dropped = f", {edge.dropped:,} dropped" if edge.dropped else ""
+    return f"{edge.name}: {edge.queued:,} of {edge.capacity:,} queued{dropped}"
+
+
+def _aligned_lines(rows: list[list[str]]) -> list[str]:
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return [
+        "  " + "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows
+    ]
