@@ -156,7 +156,7 @@ class FireDrill:
 
     async def do(self, command: str) -> None:
         """Run a shell command in the drill's folder, and print nothing. Raises: RuntimeError if it fails."""
-        if (output := await self.incident._run(command)).code:
+        if (output := await self.incident.look(command)).code:
             raise RuntimeError(f"`{command}` failed in the drill: {output!r}")
 
     def pid(self, name: str = "service") -> int:

@@ -146,10 +146,6 @@ class Incident:
             self._console_run.detach()
             self._console_run = None
 
-    async def look(self, command: str) -> Output:
-        """Run a shell command that changes nothing. `streamweave-lab` finds this run without options."""
-        return await self._run(command)
-
     def propose(self, why: str, *commands: str) -> Change:
         """Print the shell commands that would be run, and why. Without commands, `why` is advice to the reader."""
         change = Change(self, tuple(filter(None, commands)))
@@ -159,8 +155,11 @@ class Incident:
             print("The next cell will run:", *map(masked, change.commands), sep="\n  ")
         return change
 
-    async def _run(self, command: str) -> Output:
-        """Run a shell command with this service's address and token in its environment."""
+    async def look(self, command: str) -> Output:
+        """Run a shell command. `streamweave-lab` finds this run without options, from its environment.
+
+        A notebook uses this only for commands that change nothing. It passes the others to `propose`.
+        """
         service_variables = {
             "STREAMWEAVE_URL": self.url,
             "STREAMWEAVE_TOKEN_FILE": self.token_file,
@@ -212,7 +211,7 @@ class Change:
             self._has_begun = True
             rollbacks_before = await self._rollbacks()
             for command in self.commands:
-                output = await self._incident._run(command)
+                output = await self._incident.look(command)
                 print(f"$ {masked(command)}\n{output!r}".rstrip())
                 if output.code and await self._rollbacks() > rollbacks_before:
                     self.rolled_back = True

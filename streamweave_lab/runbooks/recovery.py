@@ -99,7 +99,8 @@ async def intact(incident: Incident, store: str) -> Literal["all", "some", "none
     try:
         reports = json.loads(output.text)
     except ValueError:  # the command has printed an error message instead of JSON
-        return "none" if await asyncio.to_thread(_is_damaged, store) else "unknown"
+        place = store if "://" in store else str(incident.folder / store)
+        return "none" if await asyncio.to_thread(_is_damaged, place) else "unknown"
     # There is one report for each checkpoint, so a graph may be in both sets.
     damaged_graphs = {each["graph"] for each in reports if each["problems"]}
     usable_graphs = {each["graph"] for each in reports if not each["problems"]}

@@ -89,7 +89,7 @@ _TRAITS = {
 
 def completed(value: T) -> T:
     """Return a Status, an event or a RunEnd that was just decoded, with the fields that its release did not write."""
-    if isinstance(value, Status) and "reason_facts" not in value.model_fields_set:
+    if isinstance(value, Status):
         return cast(T, _with_facts(_with_diagnosis(_with_causes(value))))
     if isinstance(value, EventStatus) and "code" not in value.model_fields_set:
         facts = _groups(_FACTS_IN_EVENT.get(value.event, ""), value.message)
@@ -130,6 +130,8 @@ def _groups(pattern: str, text: str) -> dict[str, Any]:
 
 def _with_facts(status: Status) -> Status:
     """Return the Status with the facts of its reasons and events, and the codes of its problems."""
+    if "reason_facts" in status.model_fields_set:
+        return status
     blocker = _groups(r"^node (?P<blocking_node>.+)", status.loop.blocked_by or "")
     return status.model_copy(
         update={

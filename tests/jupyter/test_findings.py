@@ -96,7 +96,7 @@ def test_static_views_label_an_edited_node_and_name_the_remedy() -> None:
     nodes = [node.model_copy(update={"edited": said}) if node.name == "api" else node for node in status.nodes]
     for view in (static_view, picture):
         assert "edited" not in view(status)
-        page = view(status.model_copy(update={"nodes": tuple(nodes)}))
+        page = view(status.model_copy(update={"with_old_code": ("api",), "nodes": tuple(nodes)}))
         svg = base64.b64decode(re.findall(r'base64,([^"]+)', page)[0]).decode()
         assert re.findall(r"<title>(\w+), a .*>edited since the start<", svg) == ["api"]
         assert f"api: {escape(said)}; to continue with the new code, draw the graph again" in page

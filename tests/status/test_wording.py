@@ -12,6 +12,7 @@ import pytest
 from streamweave_lab import Status
 from streamweave_lab.cli.errors import code_of
 from streamweave_lab.cli.exit_codes import exit_code
+from streamweave_lab.engine.any_run import _failure
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.errors import (
     ConfigError,
@@ -23,7 +24,6 @@ from streamweave_lab.errors import (
     UnreachableError,
 )
 from streamweave_lab.http.client import decoding
-from streamweave_lab.http.client.remote_run import _failure
 from streamweave_lab.jupyter.frames import summary_message
 from streamweave_lab.status import health
 from streamweave_lab.status.ending import Ending, ending, how_ended

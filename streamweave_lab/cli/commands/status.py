@@ -195,6 +195,3 @@ def _row(node: NodeStatus, state: str) -> list[str]:
         slots_text(node) or f"{busy:.0%}",  # a node that works on several items at once shows how many
         f"{blocked:.0%}",
     ]
-
-
-__all__ = ["explain", "status"]

@@ -32,7 +32,7 @@ from streamweave_lab.recording.reading import Record, RecordedRun, read_from_sto
 from streamweave_lab.recording.recorder import Recorder
 from streamweave_lab.recording.writer import FIRST_SECONDS, LAST_SECONDS, RecordTarget, Writer
 from streamweave_lab.showing import byte_size, printable, show
-from streamweave_lab.state.record_storage import record_storage_of
+from streamweave_lab.state.record_storage import RecordStorage, record_storage_of
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd
@@ -83,9 +83,8 @@ class Recording:
         """How the run before ended, once that is known."""
         self.store: Store | None = None
         """None if no record is written."""
-        self._max_bytes = 0
-        self._has_lease: Callable[[], bool] = lambda: False
-        self._checkpoint_bytes: Callable[[], int] = lambda: 0
+        self._target_in: Callable[[RecordStorage, str], RecordTarget]
+        """Says where and when to write, given the storage and the graph. Made by `keep_in`."""
         self._writer: Writer | None = None
         self._recorder: Recorder | None = None
         self._has_warned = False
@@ -102,9 +101,7 @@ class Recording:
         `has_lease()` says whether the run may write there now. `checkpoint_bytes()` is the size of its last checkpoint.
         """
         self.store = store if limit else None
-        self._max_bytes = limit
-        self._has_lease = has_lease
-        self._checkpoint_bytes = checkpoint_bytes
+        self._target_in = lambda storage, graph: RecordTarget(storage, graph, limit, has_lease, checkpoint_bytes)
 
     def open(self) -> None:
         """Begin to read how the run before ended. This changes nothing in the store."""
@@ -116,8 +113,7 @@ class Recording:
             return
         if storage is None or run is None:
             return
-        destination = RecordTarget(storage, run.name, self._max_bytes, self._has_lease, self._checkpoint_bytes)
-        writer = Writer(destination, notify=self._add_pending_events_soon)
+        writer = Writer(self._target_in(storage, run.name), notify=self._add_pending_events_soon)
         with self._lock:
             self._writer = writer
             self._ensure_recorder(run).writer = writer

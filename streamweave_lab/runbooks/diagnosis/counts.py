@@ -55,11 +55,6 @@ def _unmatched(node: NodeStatus) -> int:
     return node.items_out.get("left_only", 0) + node.items_out.get("right_only", 0)
 
 
-def _otherwise_dropped(node: NodeStatus) -> int:
-    """Return how many items a node has dropped that were neither late nor refused."""
-    return sum(node.dropped_by.get(cause, 0) for cause in _OTHER_LOSSES)
-
-
 _OTHER_LOSSES = ("failure", "stopped", "pipe")
 """Items that a node had when it failed, that came after it was stopped for a failure, or that stayed in a pipe."""
 _COUNTERS = (
@@ -70,7 +65,12 @@ _COUNTERS = (
         "were refused",
         ("refused",),
     ),
-    _Counter(Cause.DROPPED_ITEMS, _otherwise_dropped, "were dropped", _OTHER_LOSSES),
+    _Counter(
+        Cause.DROPPED_ITEMS,
+        lambda node: sum(node.dropped_by.get(cause, 0) for cause in _OTHER_LOSSES),
+        "were dropped",
+        _OTHER_LOSSES,
+    ),
     _Counter(Cause.UNMATCHED, _unmatched, "found no match", minor_share=_MINOR_UNMATCHED_SHARE),
 )
 

@@ -79,12 +79,8 @@ def find_bottleneck(
     `nodes` are in topological order. `loop_load` is the share of the busiest event loop that they use together.
     `away` has the nodes that cannot reach their servers, and `hanging` those with a call that hangs.
     """
-    if blocked_edge := next((edge for edge in edges if edge.receiver in away and edge.waited >= _SOMETIMES), None):
-        return Bottleneck(
-            blocked_edge.receiver,
-            blocked_edge.name,
-            "it cannot reach its server",
-        )
+    if edge := next((edge for edge in edges if edge.receiver in away and edge.waited >= _SOMETIMES), None):
+        return Bottleneck(edge.receiver, edge.name, "it cannot reach its server")
     bottleneck = _find_by_load(nodes, edges, loop_load)
     if bottleneck is not None and bottleneck.node in away:
         return bottleneck._replace(why="it cannot reach its server")

@@ -203,7 +203,11 @@ def _explain_source(status: Status, node: NodeStatus) -> Condition:
     # `newest` is the latest event time that it has sent. Splits that cannot be reached are explained further down.
     if node.newest is None and not (node.splits and node.splits.is_away):
         return Condition("missing watermark", f"{node.name} has not sent an item yet", facts)
-    ahead = [n.name for n in status.nodes if n.role == "source" and n.frontier is not None and _is_ahead(n, node)]
+    ahead = [
+        n.name
+        for n in status.nodes
+        if n.role == "source" and n.frontier is not None and n.frontier > (node.frontier or 0.0)
+    ]
     if standstill is not None:
         text = standstill.sentence
         if ahead and standstill.cause == "silent source" and node.splits is None:
@@ -221,10 +225,6 @@ def _explain_source(status: Status, node: NodeStatus) -> Condition:
         return Condition("source at work", split.sentence, facts | {"ahead": ahead, "split": split.split})
     text = f"{node.name} is furthest behind, and sends items" if ahead else f"it follows {node.name}, which sends items"
     return Condition("source at work", text, facts | {"ahead": ahead})
-
-
-def _is_ahead(other: NodeStatus, node: NodeStatus) -> bool:
-    return other is not node and (other.frontier or 0.0) > (node.frontier or 0.0)
 
 
 def _explain_step(status: Status, node: NodeStatus) -> Condition:
