@@ -156,7 +156,7 @@ def _set_value_at(tree: Any, path: KeyPath, value: Any) -> None:
 
 def _translate_inner_models(annotation: Any, value: Any) -> Any:
     """Apply `for_pydantic` to the models in a value, also within lists and tables."""
-    model = _only_model(annotation)
+    model = only_model(annotation)
     if isinstance(value, dict):
         if model is not None:
             return for_pydantic(model, value)
@@ -171,7 +171,7 @@ def _path_with_names(annotation: Any, path: Sequence[str | int]) -> list[str | i
     """Return `path` with the names of fields instead of aliases."""
     if not path:
         return []
-    model = _only_model(annotation)
+    model = only_model(annotation)
     field_and_length = None if model is None else _field_at(model, path)
     if model is None or field_and_length is None:
         element_type = _element_type(annotation, of_list=isinstance(path[0], int))
@@ -191,7 +191,7 @@ def _field_at(model: type[BaseModel], path: Sequence[str | int]) -> tuple[str, i
     return None
 
 
-def _only_model(annotation: Any) -> type[BaseModel] | None:
+def only_model(annotation: Any) -> type[BaseModel] | None:
     """Return the one model that an annotation allows; None if it allows none, or several."""
     models = [
         member for member in alternatives(annotation) if isinstance(member, type) and issubclass(member, BaseModel)

@@ -20,7 +20,7 @@ from typing import Any, get_args
 from pydantic import BaseModel, SecretBytes, SecretStr
 from pydantic.fields import FieldInfo
 
-from streamweave_lab.config.aliases import alternatives, by_name, fields_of, spellings
+from streamweave_lab.config.aliases import alternatives, by_name, fields_of, only_model, spellings
 from streamweave_lab.config.tuning import is_tuning, tuned_values
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.typehints import annotations_of, as_written
@@ -81,11 +81,10 @@ def section(info: FieldInfo) -> type[BaseModel] | None:
 
     A model that contains itself, as in a tree, counts as a value, because its fields have no end.
     """
-    models = [kind for kind in alternatives(info.annotation) if isinstance(kind, type) and issubclass(kind, BaseModel)]
-    other_types = [kind for kind in alternatives(info.annotation) if kind not in (*models, type(None))]
-    if len(models) != 1 or other_types:
+    model = only_model(info.annotation)
+    other_types = [kind for kind in alternatives(info.annotation) if kind not in (model, type(None))]
+    if model is None or other_types:
         return None
-    (model,) = models
     contains_itself = model in _models_within(model)
     return None if contains_itself else model
 

@@ -26,7 +26,7 @@ from streamweave_lab.config.fields import Leaf, is_live, leaves, section
 from streamweave_lab.config.messages import short, unknown_key
 from streamweave_lab.config.model import Config, live_fields_of
 from streamweave_lab.config.secrets import MASK
-from streamweave_lab.config.tuning import tuned_values
+from streamweave_lab.config.tuning import number_or_text, tuned_values
 from streamweave_lab.errors import ConfigError, user_failure
 
 Kind = Literal["integer", "number", "duration", "boolean", "choice", "text", "texts", "numbers", "json"]
@@ -265,13 +265,8 @@ def _parse_value(kind: Kind, text: str) -> Any:
 
 def _parse_number(text: str) -> int | float | str:
     """Return the finite number in `text`, or else `text` itself, which the run then refuses with its own message."""
-    for parse in (int, float):
-        try:
-            number: float = parse(text)
-        except ValueError:
-            continue
-        return number if isinstance(number, int) or isfinite(number) else text
-    return text
+    number = number_or_text(text)
+    return text if isinstance(number, float) and not isfinite(number) else number
 
 
 def _as_json(value: Any) -> str:

@@ -39,7 +39,11 @@ def migrate(
         raise ConfigError(str(path), (problem,))
     values = dict(values)
     version = values.pop("schema_version", 1)
-    if problem := _too_new_problem(version, model, class_version, path):
+    if version > class_version:
+        problem = (
+            f"schema_version = {short(version)}: must be at most {class_version}, in {path.name}; "
+            f"the file is newer than the {model.__name__} here. " + _upgrade_hint(model, version)
+        )
         raise ConfigError(str(path), (problem,))
     for step in range(version, class_version):
         values = _migrate_once(values, step, version, class_version, migrations, path)
@@ -57,16 +61,6 @@ def version_problem(values: Mapping[str, Any], class_version: int, path: Path) -
     if type(version) is not int or version < 1:
         return f"schema_version = {short(version)}: must be a whole number from 1 to {class_version}, {where}"
     return ""
-
-
-def _too_new_problem(version: int, model: type, class_version: int, path: Path) -> str:
-    """Return the problem if the file's `version` is newer than the class's; otherwise ""."""
-    if version <= class_version:
-        return ""
-    return (
-        f"schema_version = {short(version)}: must be at most {class_version}, in {path.name}; "
-        f"the file is newer than the {model.__name__} here. " + _upgrade_hint(model, version)
-    )
 
 
 def _upgrade_hint(model: type, version: int) -> str:

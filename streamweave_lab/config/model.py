@@ -104,7 +104,17 @@ class Config(BaseModel):
 
     @model_validator(mode="after")
     def _finite(self) -> Self:
-        refuse_infinite(self)
+        """Check the numbers in the nested models ("sections"). A plain pydantic model accepts nan and infinity.
+
+        Raises: ValidationError naming each number that is not finite.
+        """
+        errors = []
+        for name, value in self:
+            for path, number in _non_finite_numbers(value, (name,)):
+                if len(path) > 1:  # pydantic has checked the model's own numbers
+                    errors.append(InitErrorDetails(type="finite_number", loc=path, input=number))
+        if errors:
+            raise ValidationError.from_exception_data(type(self).__name__, errors)
         return self
 
     def __init_subclass__(cls, **more: Any) -> None:
@@ -322,20 +332,6 @@ def _place_of(name: str, places: Mapping[str, str]) -> str:
 
 
 # --- Numbers that are not finite ---
-
-
-def refuse_infinite(model: BaseModel) -> None:
-    """Check the numbers in the nested models ("sections") of `model`. A plain pydantic model accepts nan and infinity.
-
-    Raises: ValidationError naming each number that is not finite.
-    """
-    errors = []
-    for name, value in model:
-        for path, number in _non_finite_numbers(value, (name,)):
-            if len(path) > 1:  # pydantic has checked the model's own numbers
-                errors.append(InitErrorDetails(type="finite_number", loc=path, input=number))
-    if errors:
-        raise ValidationError.from_exception_data(type(model).__name__, errors)
 
 
 def _non_finite_numbers(value: Any, path: KeyPath) -> Iterator[tuple[KeyPath, float]]:

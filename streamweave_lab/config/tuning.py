@@ -12,6 +12,7 @@ argument takes. Whether a graph has that node, and the node that argument, is ch
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from math import inf
 from numbers import Integral, Real
 from typing import Any
@@ -148,12 +149,15 @@ def _from_text(value: Any) -> Any:
         return value
     if value.strip().lower() in ("none", "null"):  # TOML has no way to write None
         return None
+    return number_or_text(value)
+
+
+def number_or_text(text: str) -> int | float | str:
+    """Return the number that a text stands for, or else the text itself."""
     for parse in (int, float):
-        try:
-            return parse(value)
-        except ValueError:
-            continue
-    return value
+        with suppress(ValueError):
+            return parse(text)
+    return text
 
 
 def _count(value: Any) -> int:

@@ -15,6 +15,7 @@ from weakref import WeakValueDictionary
 import anywidget
 import traitlets
 
+from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.old_kernels import deliver_messages_early, let_this_thread_send
 
 _WIDGETS: WeakValueDictionary[str, BaseWidget] = WeakValueDictionary()
@@ -46,13 +47,17 @@ class BaseWidget(anywidget.AnyWidget):
         return self.comm is None or (self._was_cleared and not self._outputs)
 
     def _handle_custom_msg(self, content: Any, buffers: Any) -> None:
-        """Track the outputs, and pass other messages to the `on_msg` callbacks. Overrides a method of ipywidgets."""
+        """Track outputs, send BokehJS, and pass other messages to `on_msg`. Overrides a method of ipywidgets."""
         match content:
             case {"do": "drawn", "output": str(output)}:
                 self._outputs.add(output)
             case {"do": "cleared", "output": str(output)}:
                 self._outputs.discard(output)
                 self._was_cleared = True
+            case {"do": "library"}:  # the page gets BokehJS from the kernel, so it needs no network
+                import bokeh  # slow to import, and only charts and traces ask
+
+                self.send({"library": bokeh.__version__}, [assets.bokeh_library()])
             case _:
                 super()._handle_custom_msg(content, buffers)
 

@@ -188,12 +188,6 @@ class Chart(SinkWidget):
 
     # --- Messages from pages ---
 
-    def _on_message(self, widget: Any, message: dict[str, Any], buffers: Any) -> None:
-        if message.get("do") == "library":  # the page gets BokehJS from the kernel, so it needs no network
-            self.send({"library": bokeh.__version__}, [assets.bokeh_library()])
-        else:
-            super()._on_message(widget, message, buffers)
-
     def _parse_query(self, asked: Any) -> _Query | None:
         match asked:
             case {"zoom": None, "asked": int(number)}:

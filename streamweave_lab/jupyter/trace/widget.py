@@ -55,7 +55,6 @@ class TracePicture(BaseWidget):
             self._still = still_html(scenes, axes)
         whole = {"scenes": scenes, "after": AFTER, **axes._asdict()}
         super().__init__(_scenes=json.dumps(whole, default=_public, separators=(",", ":"), allow_nan=False))
-        self.on_msg(self._on_message)
 
     def save(self, path: str | PathLike[str]) -> Path:
         """Write the picture to one HTML file that needs no kernel and no network. An old file is replaced.
@@ -84,10 +83,6 @@ class TracePicture(BaseWidget):
         if in_kernel():
             data[WIDGET] = {"version_major": 2, "version_minor": 0, "model_id": self.model_id}
         return data, {MARK: {}}  # our JupyterLab extension shows the HTML once the kernel is gone
-
-    def _on_message(self, widget: Any, message: dict[str, Any], buffers: Any) -> None:
-        if message.get("do") == "library":
-            self.send({"library": bokeh.__version__}, [assets.bokeh_library()])
 
 
 def _public(part: object) -> dict[str, Any]:

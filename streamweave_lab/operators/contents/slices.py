@@ -7,7 +7,7 @@ few at a time and gives up at the first change. Both look each value up when the
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import islice
 from typing import Any
@@ -40,10 +40,16 @@ def slices_of(by_key: dict[Any, Any], *, backwards: bool = False) -> Iterator[Pa
 
 def sample_of(by_key: dict[Any, Any]) -> Iterator[Pairs]:
     """Yield the entries in short lists, and end early if a key is added or removed. No step takes long."""
-    remaining = iter(dict.keys(by_key))
     with suppress(RuntimeError):  # it has changed
-        while keys := [*islice(remaining, KEYS_AT_ONCE)]:
+        for keys in chunks_of(dict.keys(by_key), KEYS_AT_ONCE):
             yield from _with_values(by_key, keys)
+
+
+def chunks_of(values: Iterable[Any], size: int) -> Iterator[list[Any]]:
+    """Yield the values in lists of at most `size`, as `itertools.batched` does from Python 3.12 on."""
+    remaining = iter(values)
+    while chunk := list(islice(remaining, size)):
+        yield chunk
 
 
 def _keys(by_key: dict[Any, Any], backwards: bool, limit: int | None) -> list[Any]:

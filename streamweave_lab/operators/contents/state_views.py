@@ -17,7 +17,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.operators.contents.facts import Due, Held
-from streamweave_lab.operators.contents.slices import ABSENT, SLICE, Pairs, sample_of, slices_of
+from streamweave_lab.operators.contents.slices import ABSENT, SLICE, Pairs, chunks_of, sample_of, slices_of
 
 # Tabular shows a node as a table. Type checkers do not see it, or its methods would clash with the attributes of users'
 # subclasses.
@@ -83,9 +83,7 @@ class SeveralView(StateView):
 
     def slices(self, *, backwards: bool = False) -> Iterator[Pairs]:
         """Yield `(key, entry)` for each entry, in short lists."""
-        rows = self._rows(backwards)
-        while pairs := [*islice(rows, SLICE)]:
-            yield pairs
+        return chunks_of(self._rows(backwards), SLICE)
 
     def _rows(self, backwards: bool) -> Iterator[tuple[Any, Any]]:
         for pairs in slices_of(self.by_key, backwards=backwards):

@@ -40,7 +40,8 @@ class Census:
     _entry_count: int = 0
     _measured_count: int = 0
     _measured_bytes: int = 0
-    _least_keys: int = 0
+    keys: int = 0
+    """How many keys there are. This is a lower bound, unless `has_counted_all`."""
     _has_dropped_keys: bool = False
     """Whether `_bytes_by_key` was cut down to the largest keys, so that it no longer counts all."""
     _is_one_dictionary: bool = False
@@ -49,8 +50,8 @@ class Census:
     def __post_init__(self) -> None:
         self.views = [part for view in self.views for part in view.parts()]
         self._entry_count = sum(view.count() for view in self.views)
-        self._least_keys = max((view.least_keys() for view in self.views), default=0)
-        self._is_one_dictionary = len(self.views) == 1 and self._least_keys == self._entry_count
+        self.keys = max((view.least_keys() for view in self.views), default=0)
+        self._is_one_dictionary = len(self.views) == 1 and self.keys == self._entry_count
 
     def take(self) -> Iterator[None]:
         """Measure the entries, and yield after each few."""
@@ -63,17 +64,12 @@ class Census:
                     bytes_by_key[key] = bytes_by_key.get(key, 0) + key_bytes + value_bytes
                     self._measured_bytes += key_bytes + value_bytes
                 self._measured_count += len(pairs)
-                self._least_keys = max(self._least_keys, len(bytes_by_key))
+                self.keys = max(self.keys, len(bytes_by_key))
                 if len(bytes_by_key) > _MOST_COUNTED:
                     yield  # finding the largest is a piece of work of its own
                     self._bytes_by_key = dict(self.largest(_LARGEST_KEPT))
                     self._has_dropped_keys = True
                 yield
-
-    @property
-    def keys(self) -> int:
-        """How many keys there are. This is a lower bound, unless `has_counted_all`."""
-        return self._least_keys
 
     @property
     def has_counted_all(self) -> bool:

@@ -247,7 +247,8 @@ class OpenWindows:
         """The event times at which sources send exact watermarks; None without allowed lateness."""
         self._new_panes = new_panes
         self._windows: dict[float, OpenWindow] = {}
-        self._frontier = -math.inf
+        self.frontier = -math.inf
+        """The latest frontier that the windows have had."""
         self._deadlines: list[tuple[float, float]] = []
         """A heap with `(time, start)` for each window: when it becomes due, or if it was sent, when it closes."""
         self.closed: list[OpenWindow] = []
@@ -266,17 +267,12 @@ class OpenWindows:
     def __len__(self) -> int:
         return len(self._windows)
 
-    @property
-    def frontier(self) -> float:
-        """The latest frontier that the windows have had."""
-        return self._frontier
-
     def add(self, merged: OpenWindow) -> None:
         """Add the panes of `merged` to the window with the same bounds, unless that is closed. The keys must be new.
 
         A sliding window may be merged from slices: short stretches of time that overlapping windows share.
         """
-        if merged.panes and self._closes_at(merged.end) > self._frontier:
+        if merged.panes and self._closes_at(merged.end) > self.frontier:
             window = self._open(merged.start, merged.end)
             window.touch(merged.panes)
             window.panes.update(merged.panes)
@@ -316,7 +312,7 @@ class OpenWindows:
     def advance(self, frontier: float) -> list[OpenWindow]:
         """Advance to `frontier`. Close what has ended, and return the windows that are now due, the earliest first."""
         # A resumed run begins with an earlier frontier than its windows have already had.
-        self._frontier = frontier = max(frontier, self._frontier)
+        self.frontier = frontier = max(frontier, self.frontier)
         if frontier >= self._on_time_until:
             self.on_time, self._on_time_until = self._bounds_around(frontier)
         due: list[OpenWindow] = []
@@ -361,7 +357,7 @@ class OpenWindows:
     def save(self, save_pane: Callable[[Any], Any] | None) -> _SavedWindows:
         """Return everything as plain data and tables."""
         rows = [(w.start, w.end, w.sent, w.item_count, w.as_table(save_pane)) for w in self.all()]
-        return self._frontier, rows
+        return self.frontier, rows
 
     def load(self, saved: _SavedWindows, load_panes: Callable[[Any], dict[Any, Any]]) -> None:
         """Continue from what `save` returned."""
@@ -397,14 +393,14 @@ class OpenWindows:
 
     def _accepts_nothing(self, start: float, end: float) -> bool:
         """Return whether a window is closed, by the frontier or because the run before a resume had closed it."""
-        if self._closes_at(end) <= self._frontier:
+        if self._closes_at(end) <= self.frontier:
             return True
         return end <= self._promised and start not in self._windows
 
     def _open(self, start: float, end: float) -> OpenWindow:
         window = self._windows.get(start)
         if window is None:
-            window = OpenWindow(start, end, sent=end <= self._frontier, panes=self._new_panes())
+            window = OpenWindow(start, end, sent=end <= self.frontier, panes=self._new_panes())
             self._windows[start] = window
             self._schedule(window)
         return window

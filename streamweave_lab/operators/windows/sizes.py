@@ -56,6 +56,11 @@ class _WithUnits:
                 object.__setattr__(size, "has_chosen_offset", True)  # the dataclass is frozen
             return size
 
+    def __repr__(self: Any) -> str:
+        """Return the size without its defaults. Checkpoints recognise the size by this text, so it must not change."""
+        given = (f"{field.name}={value!r}" for field in fields(self) if (value := getattr(self, field.name)))
+        return f"{type(self).__name__}({', '.join(given)})"
+
     def _convert_to_seconds(self, argument: str) -> None:
         """Make this argument an int or a float. Raises: NotSecondsError if it is not a duration."""
         object.__setattr__(self, argument, as_seconds(type(self).__name__, argument, getattr(self, argument)))
@@ -110,9 +115,6 @@ class Tumbling(_WithUnits):
             object.__setattr__(self, "zone", zone_name(self.zone))
             if self.seconds % 1 or self.offset % 1:
                 raise ValueError(f"{self!r}: with a zone, seconds and offset must be whole numbers")
-
-    def __repr__(self) -> str:
-        return _repr_without_defaults(self)
 
     @cached_property
     def grain(self) -> float:
@@ -195,9 +197,6 @@ class Sliding(_WithUnits):
                 f"windows of {self.seconds} seconds must begin every {self.seconds} seconds or more often, "
                 f"not every {self.every}; items between two windows would be in none"
             )
-
-    def __repr__(self) -> str:
-        return _repr_without_defaults(self)
 
     @cached_property
     def grain(self) -> float:
@@ -382,12 +381,6 @@ def _grain(length: float, *shifts: float) -> float:
 
 def _grid_of(length: Fraction, offset: float) -> Grid | ShiftedGrid:
     return ShiftedGrid(length, exact(offset)) if offset else Grid(length)
-
-
-def _repr_without_defaults(size: Tumbling | Sliding) -> str:
-    """Return a size without its defaults. Checkpoints recognise the size by this text, so it must not change."""
-    given = (f"{field.name}={value!r}" for field in fields(size) if (value := getattr(size, field.name)))
-    return f"{type(size).__name__}({', '.join(given)})"
 
 
 def _not_finite_error(instant: float) -> ValueError:

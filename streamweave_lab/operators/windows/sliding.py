@@ -13,14 +13,14 @@ while, and sends the key's pane again for each.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from itertools import islice
+from collections.abc import Callable, Iterator, Mapping
 from types import MappingProxyType
 from typing import Any
 
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.operators.combining.holding import do_in_turns
+from streamweave_lab.operators.contents.slices import chunks_of
 from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.late_rule import report_partly_late
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow, panes_of
@@ -131,7 +131,7 @@ class SlidingState(EventTimeState):
     def _open_windows_of(self, cell: _Cell, time: float) -> Iterator[None]:
         """Open the windows of a cell, unless an earlier item has done so."""
         if cell.total == 0:
-            for chunk in _chunks(self.options.size.each_window(time)):
+            for chunk in chunks_of(self.options.size.each_window(time), _WINDOWS_PER_CHUNK):
                 cell.add(self.windows.open_accepting(chunk), len(chunk))
                 yield
 
@@ -140,7 +140,7 @@ class SlidingState(EventTimeState):
         step = self.fold.step
         values: list[Any] = []
         k: Any = None
-        for windows in _chunks(cell.windows):
+        for windows in chunks_of(cell.windows, _WINDOWS_PER_CHUNK):
             try:
                 if not values:  # only for the first chunk; it is here because the user's function may raise
                     k = self.options.key(item)
@@ -152,7 +152,7 @@ class SlidingState(EventTimeState):
                 self._reject_held(item, error, time)
                 return
             yield
-        for pairs in _chunks(zip(cell.panes, values, strict=True)):
+        for pairs in chunks_of(zip(cell.panes, values, strict=True), _WINDOWS_PER_CHUNK):
             for panes, value in pairs:
                 panes[k] = value
             yield
@@ -211,10 +211,3 @@ class _Cell:
         """Note that the panes of a key may change."""
         for touch in self.touchers:
             touch(key)
-
-
-def _chunks(values: Iterable[Any]) -> Iterator[list[Any]]:
-    """Yield the values in lists of at most `_WINDOWS_PER_CHUNK`."""
-    remaining = iter(values)
-    while chunk := list(islice(remaining, _WINDOWS_PER_CHUNK)):
-        yield chunk

@@ -11,13 +11,14 @@ A fold's `save` copies an accumulator for a checkpoint, and its `load` makes a w
 from __future__ import annotations
 
 from copy import deepcopy
+from dataclasses import replace
 from operator import itemgetter
 from types import CoroutineType
 from typing import Any
 
 from streamweave_lab.graph.checks.user_functions import not_awaited_error
 from streamweave_lab.operators.windows.folds.folds import Fold
-from streamweave_lab.operators.windows.window_state import loader
+from streamweave_lab.operators.windows.window_state import KEEP_ITEMS, loader
 
 _Numbered = list[tuple[int, Any]]
 """Items with their arrival numbers, in that order."""
@@ -26,16 +27,11 @@ _WithItems = tuple[Any, _Numbered]
 """The accumulator of the user's fold, and the items that went into it."""
 
 
-def _append(kept: _Numbered, pair: tuple[int, Any]) -> _Numbered:
-    kept.append(pair)
-    return kept
-
-
 def _in_order(one: _Numbered, other: _Numbered) -> _Numbered:
     return sorted(one + other, key=itemgetter(0))
 
 
-KEEP_NUMBERED: Fold[Any, Any] = Fold([], _append, merge=_in_order, save=list, load=list)
+KEEP_NUMBERED: Fold[Any, Any] = replace(KEEP_ITEMS, merge=_in_order)
 """The fold that only keeps the items, for a user's function that is given all items of a session (a Pane)."""
 
 

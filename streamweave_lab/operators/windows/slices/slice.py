@@ -90,9 +90,9 @@ class Slice:
 
     __slots__ = ("item_count", "number", "panes", "table")
 
-    def __init__(self, number: int, panes: dict[Any, Entry] | None = None) -> None:
+    def __init__(self, number: int) -> None:
         self.number = number
-        self.panes = {} if panes is None else panes
+        self.panes: dict[Any, Entry] = {}
         self.item_count = 0
         self.table: KeyedTable | None = None
         """Tracks the changed panes for checkpoints; None until one needs it."""

@@ -17,9 +17,9 @@ batches, shards or a resume.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator
-from itertools import islice
 from typing import Any, TypeVar
 
+from streamweave_lab.operators.contents.slices import chunks_of
 from streamweave_lab.operators.windows.slices.slice import Entry, Slice, Slices
 
 T = TypeVar("T")
@@ -138,8 +138,7 @@ def in_chunks(values: Collection[T]) -> Iterable[Iterable[T]]:
     """Return the values in chunks, each of which is short work."""
     if len(values) <= _KEYS_PER_CHUNK:
         return (values,)
-    remaining = iter(values)
-    return iter(lambda: list(islice(remaining, _KEYS_PER_CHUNK)), [])  # until a chunk is empty
+    return chunks_of(values, _KEYS_PER_CHUNK)
 
 
 def _arrival(pair: tuple[Any, Entry]) -> int:
