@@ -178,6 +178,8 @@ class Send(Sink[Any]):
             return
         self._pending_watermark = mark
         self._newest_watermark = max(self._newest_watermark, mark.time)
+        if self.keeps_times and self._route.senders > 1:  # the items of the others wait for it, so commit soon
+            self._outgoing.note_items(self.edge, has_items=True)
         if mark.time >= self._exact_from:
             self._close_batches()
             if self._grid is None:

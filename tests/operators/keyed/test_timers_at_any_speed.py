@@ -158,7 +158,7 @@ def test_behind_a_join_by_event_time_timers_do_not_depend_on_which_source_is_fas
 
 
 def test_shards_that_are_full_in_the_middle_of_a_batch_do_not_wait_for_each_other():
-    rows, first, dog = random_rows(1, many=400), Watchdog("first", key="key"), Watchdog("dog", key="key")
+    rows, first, dog = random_rows(1, many=1500), Watchdog("first", key="key"), Watchdog("dog", key="key")
     graph = sw.Graph("job", (replay(rows) >> first >> dog).capacity(8) >> sw.Collect("out"))
     assert results(Journey().go(graph, Stage(3))) == by_key(watched(watched(from_source(rows, 2))))
 
