@@ -188,7 +188,7 @@ def test_a_service_that_is_down(capsys, events, cause, wanted):
 # --- A cluster ---
 
 GONE = shard("b:2", state="missing", heard_at=47)
-CRASHING = shard("b:2", state="missing", problem="its worker died 3 times")
+CRASHING = shard("b:2", state="missing", problem="its worker died 3 times", problem_code="crashes")
 CLUSTERS = {
     "healthy": (status(shard(), shard("b:2")), Cause.HEALTHY, []),
     "no worker": (status(GONE, GONE, workers=()), Cause.NO_WORKER, ["add_worker_command"]),
