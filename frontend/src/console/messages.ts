@@ -52,6 +52,8 @@ export interface Summary {
   bottleneck?: string | null;
   slow_edge?: string | null;
   slowest?: string | null;
+  /** Why `slowest` is the bottleneck. */
+  slow_why?: string | null;
   standstill?: Standstill | null;
   /** A barrier that takes long. `drops`: it is that of a drain whose time will be up first. */
   waiting?: { node: string; seconds: number; text: string; drops: boolean } | null;

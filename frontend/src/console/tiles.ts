@@ -72,11 +72,11 @@ function throughputTile(store: Store): Part {
 function bottleneckTile(store: Store): Part {
   const { element, set } = tile("Bottleneck");
   const update = () => {
-    const { slowest, bottleneck, state } = store.summary;
+    const { slowest, slow_why, state } = store.summary;
     const index = store.topology.nodes.findIndex(({ name }) => name === slowest);
     setAttribute(element, "data-found", index >= 0);
     if (slowest && index >= 0) {
-      const why = bottleneck?.replace(`${slowest} is the bottleneck: `, "").replaceAll(" -> ", " → ") ?? "";
+      const why = slow_why?.replaceAll(" -> ", " → ") ?? "";
       set(slowest, workOf(store.node(index)), why, findingsAt(store.summary, slowest).join(" "));
     } else if (store.over) set("none", "", "the run has ended");
     else set("none", "", state === "paused" ? "the run is paused" : "all nodes keep up");
