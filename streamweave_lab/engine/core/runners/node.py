@@ -371,13 +371,13 @@ class NodeRunner(RunnerBase):
         if (reopening := self.reopening) is not None:
             self.reopening = None
             reopening.count_lost(self)
-        if not self.open:
-            self.own_state.end()  # `opened` may have failed
-            return
-        self.open = False
-        # `postpone` returns False if no task of the node is still cleaning up.
-        if not self.core.clean_ups.postpone(self.node.name, self._close_after_clean_up):
-            self._close_node(self.core.report)
+        if self.open:
+            self.open = False
+            # `postpone` returns False if no task of the node is still cleaning up.
+            if not self.core.clean_ups.postpone(self.node.name, self._close_after_clean_up):
+                self._close_node(self.core.report)
+        elif self.own_state.begun:  # `opened` may have failed
+            self.own_state.end()
 
     def _close_after_clean_up(self) -> None:
         self._close_node(self.core.clean_ups.report)
@@ -391,7 +391,8 @@ class NodeRunner(RunnerBase):
             report(
                 "node.close_failed", f"{name}: {error_text} while closing", level="error", node=name, quotes=error_text
             )
-        self.own_state.end()
+        if self.own_state.begun:
+            self.own_state.end()
 
     # Helpers
 
@@ -450,8 +451,6 @@ class NodeRunner(RunnerBase):
     def _choose_input(self) -> Channel:
         """Return the input to read. The inputs take turns, so that none starves."""
         ins = self.ins
-        if len(ins) == 1:
-            return ins[0]
         for offset in range(len(ins)):
             at = (self._next_input + offset) % len(ins)
             channel = ins[at]

@@ -43,7 +43,8 @@ class OwnState:
     def __init__(self, node: Node, drawn: Node) -> None:
         self._node = node
         self._drawn = drawn
-        self._begun: list[FirstValue] = []
+        self.begun: list[FirstValue] = []
+        """The records that `end` has yet to release. A built-in node has none."""
         self._at_opening: dict[str, _Seen] | None = None
         """None until the node is open, and if its user has taken care of its state."""
         self._shared: set[int] = set()
@@ -51,24 +52,24 @@ class OwnState:
 
     def begin(self) -> None:
         """Record the node's first values, before it is opened."""
-        if not self._begun:
-            self._begun = first_values(self._node)
-            for first in self._begun:
+        if not self.begun:
+            self.begun = first_values(self._node)
+            for first in self.begun:
                 first.begin()
 
     def end(self) -> None:
         """Release the records that no later run needs, after the node was closed."""
-        while self._begun:
-            self._begun.pop().end(self._node)
+        while self.begun:
+            self.begun.pop().end(self._node)
 
     def watch(self) -> None:
         """Take the present values as those that any run would have, because the node is ready for its first item."""
         hooks = ("snapshot", "seek") if isinstance(self._node, Source) else ("snapshot",)
         if users_hook(self._node, hooks) is None:
-            owned = {name for first in self._begun for name in first.in_use}
+            owned = {name for first in self.begun for name in first.in_use}
             given = [value for name, value in users_attributes(self._drawn).items() if name not in owned]
             self._shared = {id(value) for value in given if parts_of([value]) and type(value) is not tuple}
-            self._shared.update(*(first.shared for first in self._begun))
+            self._shared.update(*(first.shared for first in self.begun))
             self._at_opening = self._look(self._values())
 
     def unsaved(self, *, is_thorough: bool) -> list[str]:
