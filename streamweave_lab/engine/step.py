@@ -220,18 +220,9 @@ class Stepper:
         With `nor_of_shards`, the items from other shards have to wait too.
         """
         async with self._one_at_a_time:
-            core = run.core
-            gates = [SourceGate(source) for source in core.sources if nor_of_shards or not source.source.gives_marks]
-            _reassess_sources(core)
-            core.resume_turns()
-            try:
+            sources = [source for source in run.core.sources if nor_of_shards or not source.source.gives_marks]
+            with _turns_behind([SourceGate(source) for source in sources], run):
                 yield
-            finally:
-                for gate in gates:
-                    gate.remove()
-                if run.lifecycle.state is State.PAUSED:
-                    core.stop_turns()
-                _reassess_sources(core)
 
     @contextmanager
     def _in_charge(self) -> Iterator[list[SourceGate]]:
@@ -241,19 +232,13 @@ class Stepper:
         gates = [SourceGate(source) for source in core.sources]
         for source in _on_held_clock(gates):
             source.ask_again()  # the source waits for a time that does not come while its clock is held
-        _reassess_sources(core)
-        core.resume_turns()
-        try:
-            yield gates
-        finally:
-            for gate in gates:
-                gate.remove()
-            for source in _on_held_clock(gates):
-                source.ask_again()  # a jump has made its wait too long
-            core.host = self._host
-            if self._run.lifecycle.state is State.PAUSED:
-                core.stop_turns()
-            _reassess_sources(core)
+        with _turns_behind(gates, self._run):
+            try:
+                yield gates
+            finally:
+                for source in _on_held_clock(gates):
+                    source.ask_again()  # a jump has made its wait too long
+                core.host = self._host
 
     async def _flow(self, gates: list[SourceGate], target: StepTarget) -> str | None:
         """Bring in items until the target is reached. Return why the step ended early; None if it did not."""
@@ -366,6 +351,21 @@ class Stepper:
         if state is not State.PAUSED:
             return f"the run is {state.value}"
         return "the run was paused anew" if self._core.paused else None
+
+
+@contextmanager
+def _turns_behind(gates: list[SourceGate], run: Execution) -> Iterator[None]:
+    """Let the nodes take turns during this block, even if the run is paused. Then remove the gates."""
+    _reassess_sources(run.core)
+    run.core.resume_turns()
+    try:
+        yield
+    finally:
+        for gate in gates:
+            gate.remove()
+        if run.lifecycle.state is State.PAUSED:
+            run.core.stop_turns()
+        _reassess_sources(run.core)
 
 
 def _on_held_clock(gates: list[SourceGate]) -> list[SourceRunner]:

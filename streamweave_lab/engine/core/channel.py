@@ -223,8 +223,8 @@ class Channel:
         if joined:
             queue.appendleft(joined[0] if len(joined) == 1 else _join(joined))
 
-    def drop_all(self) -> int:
-        """Remove everything that is left. Return how many items were dropped."""
+    def drop_all(self) -> None:
+        """Remove everything that is left, and count its items as dropped."""
         waiting = self.left - self.queued
         self.sent += waiting  # `sent` must include all that is dropped
         left = self.queued + waiting
@@ -233,7 +233,6 @@ class Channel:
         self._owns_head = False
         self.queue.clear()
         self.waiting.clear()
-        return left
 
     def _push(self, batch: Batch, n: int) -> None:
         self.queue.append(batch)

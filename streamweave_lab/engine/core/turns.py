@@ -118,7 +118,7 @@ class Core(BarrierTracker):
 
         # Most windows need the sources to send a watermark at each window end. Those named in `by_row` do not, because
         # they see from each row's time whether it is late.
-        by_row = judge_by_row(nodes, graph.edges)
+        by_row = judge_by_row(nodes, graph)
         ways = ItemWatermarks(graph._whole or graph)
         self.granularity = granularity(*(ways.granularity_of(node) for node in nodes if node.name not in by_row))
         """Seconds. All windows that need watermarks end at multiples of this; None if there are no such windows."""
@@ -395,8 +395,8 @@ class Core(BarrierTracker):
                 runner.resumed()
         self.mark_changed(0)  # no further node has changed, but the host must be woken if there is work
 
-    def halt(self, *, unkept: bool = False) -> dict[str, int]:
-        """Stop now: no node gets another turn. Return how many items were left, by edge and by node.
+    def halt(self, *, unkept: bool = False) -> None:
+        """Stop now: no node gets another turn. The items that are left count as dropped, on their edge or node.
 
         `unkept` says that a suspend could not save its checkpoint. What the ended nodes held is then lost too.
         """
@@ -407,18 +407,15 @@ class Core(BarrierTracker):
         self.admission.cancel()
         self._account_all()
         now = self.clock.now()
-        dropped: dict[str, int] = {}
         for runner, cause, left in leftovers(self.runners, self.final_snapshots, unkept=unkept):
             if left:
-                dropped[runner.node.name] = left
                 runner.drop(cause, left)
             runner.close()
         for channel in self.channels:
             channel.holds_up = 0
             channel.account_blocked(now, is_sender_blocked=False)
-            if (channel.queue or channel.waiting) and (left := channel.drop_all()):
-                dropped[channel.name] = left
-        return dropped
+            if channel.queue or channel.waiting:
+                channel.drop_all()
 
     # Helpers
 

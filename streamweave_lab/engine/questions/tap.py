@@ -16,7 +16,7 @@ from typing import Any
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners, outputs_by_port
-from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.batch import Batch, plain_times
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.showing import show_text
@@ -94,7 +94,7 @@ class _PortSampler(PortListener):
         self._tap = tap
         self._port = port
         self._items: list[Any] = []
-        self._times: list[float | None] = []
+        self._times: list[Any] = []
         self._passed = 0
         """The items that have passed, kept or not, up to the last one that was wanted."""
 
@@ -116,7 +116,7 @@ class _PortSampler(PortListener):
         self._passed += len(batch)
 
     def report(self) -> TappedPort:
-        return TappedPort(tuple(self._items), tuple(self._times), self._passed)
+        return TappedPort(tuple(self._items), tuple(plain_times(self._times)), self._passed)
 
 
 async def tap_ports(

@@ -344,9 +344,8 @@ def is_running_or_paused(run: BaseRun) -> bool:
 def on_loop_of(run: BaseRun, call: Callable[[], T]) -> Future[T]:
     """Make a call on the event loop of a run: now if that is the running one, or else as soon as it is free."""
     assert run.loop is not None  # noqa: S101 - a run that was started has one
-    with suppress(RuntimeError):  # no loop runs here
-        if asyncio.get_running_loop() is run.loop:
-            return outcome_of(call)
+    if asyncio._get_running_loop() is run.loop:
+        return outcome_of(call)
     answer: Future[T] = Future()
     run.loop.call_soon_threadsafe(outcome_of, call, answer)
     return answer

@@ -74,24 +74,17 @@ def start(
     options = StartOptions(graph, config, replace, where=host, checkpointing=checkpointing, replaces=True)
     if in_kernel():
         hook_this_kernel()  # so that Jupyter shows the runs, and ends them at its shutdown
-    if host == "loop":
-        _require_running_loop(graph.name)
+    if host == "loop" and asyncio._get_running_loop() is None:
+        raise RuntimeError(
+            f"no event loop is running here to start {graph.name!r} on; "
+            f'use start(host="thread"), run_to_end(), or await inside asyncio.run()'
+        )
     replacing = _choose_replacing(options)
     replacing.check()
     with interruptible() if in_kernel() else nullcontext():  # Ctrl-C must work if a node blocks in `opened`
         run = _start_in_thread(options, replacing) if host == "thread" else _start_here(options, replacing)
     replacing.after_start(run)
     return show_failure_if_unseen(run)
-
-
-def _require_running_loop(name: str) -> None:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        raise RuntimeError(
-            f"no event loop is running here to start {name!r} on; "
-            f'use start(host="thread"), run_to_end(), or await inside asyncio.run()'
-        ) from None
 
 
 def open_shard(

@@ -89,7 +89,8 @@ def test_to_become_idle_does_not_hide_how_far_the_sender_had_come(channel: Chann
 def test_what_is_dropped_was_sent_and_is_counted(channel: Channel) -> None:
     channel.put(Batch(list(range(8))))
     channel.take(2)
-    assert channel.drop_all() == 6
+    channel.drop_all()
+    assert channel.dropped == 6
     assert (channel.sent, channel.received, channel.queued, channel.dropped) == (8, 2, 0, 6)
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from pydantic import SecretStr
 
-from streamweave_lab import Collect, Config, Count, Graph, Map, Replay
+from streamweave_lab import Collect, Config, Count, Graph, KeyedStep, Map, Replay
 from streamweave_lab.engine.questions.tap import TappedPort
 from streamweave_lab.showing import LONGEST
 from streamweave_lab.testing import Witness
@@ -36,6 +36,23 @@ def test_a_tap_shows_the_next_items_with_their_event_times() -> None:
         await run.stop()
 
     run_virtual(main())
+
+
+def test_a_later_node_with_timers_does_not_change_the_type_of_the_times_in_a_tap() -> None:
+    class Timed(KeyedStep):
+        def on_item(self, item: Any) -> None:
+            self.emit(self.out, item)
+
+        def on_timer(self, time: float) -> None:
+            self.emit(self.out, time)
+
+    async def times_before(node: Any) -> list[tuple[type, float | None]]:
+        run = Graph("tapped", Ticking() >> node >> Count("all")).start()
+        seen = await run.tap("ticks.out", n=3)
+        await run.stop()
+        return [(type(time), time) for time in seen["ticks.out"].times]
+
+    assert run_virtual(times_before(Timed("next", key=abs))) == run_virtual(times_before(Map("next", abs)))
 
 
 @pytest.mark.parametrize("rule", [{}, {"redact": lambda port, item: item}], ids=["default", "own rule"])

@@ -26,11 +26,12 @@ from streamweave_lab.engine.core.event_time.watermark_jumps import Advances
 from streamweave_lab.graph.batch import Barrier, Batch, BehindTime, Watermark, all_behind
 from streamweave_lab.graph.items.event_time import event_times
 from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.walks import edges_before
 from streamweave_lab.operators.values.exact_time import Grid, grid_of
 
 if TYPE_CHECKING:
+    from streamweave_lab.graph.graph import Graph
     from streamweave_lab.graph.node import Node
-    from streamweave_lab.graph.port import Edge
 
 
 K = TypeVar("K", bound=Hashable)
@@ -55,21 +56,21 @@ class Frontier(Generic[K]):
         self.time: float | None = None
         """Seconds of event time; None until every input that counts has promised something."""
 
-    def promise(self, source: K, time: float) -> bool:
-        """Note that nothing earlier than `time` will come from `source`. Return whether the frontier moved."""
+    def promise(self, source: K, time: float) -> None:
+        """Note that nothing earlier than `time` will come from `source`."""
         if source not in self._promised:
-            return False
+            return
         before = self._promised[source]
         if before is None or time > before:
             self._promised[source] = time
         self._idle.discard(source)
-        return self._move()
+        self._move()
 
-    def idle(self, source: K) -> bool:
-        """Stop counting `source` until it promises something again. Return whether the frontier moved."""
+    def idle(self, source: K) -> None:
+        """Stop counting `source` until it promises something again."""
         if source in self._promised:
             self._idle.add(source)
-        return self._move()
+        self._move()
 
     def mark(self, source: K, mark: Watermark | Barrier) -> None:
         """Note a mark from `source`. A watermark without a time means idle, and a `last` barrier ends the input."""
@@ -81,15 +82,11 @@ class Frontier(Generic[K]):
         else:
             self.promise(source, mark.time)
 
-    def wake(self, source: K) -> None:
-        """Count `source` again, because an item has come from it."""
-        self._idle.discard(source)
-
-    def end(self, source: K) -> bool:
-        """Note that nothing more will come from `source`. Return whether the frontier moved."""
+    def end(self, source: K) -> None:
+        """Note that nothing more will come from `source`."""
         self._promised.pop(source, None)
         self._idle.discard(source)
-        return self._move()
+        self._move()
 
     def holders(self) -> tuple[K, ...]:
         """Return the inputs that hold the frontier where it is; none if no input counts. From any thread."""
@@ -99,43 +96,18 @@ class Frontier(Generic[K]):
         lowest = min((time for time in counting.values() if time is not None), default=None)
         return tuple(source for source, time in counting.items() if time == lowest)
 
-    @property
-    def is_idle(self) -> bool:
-        """Whether there are inputs, and all of them are idle."""
-        return bool(self._promised) and self._idle >= self._promised.keys()
-
-    def state(self) -> tuple[dict[K, float | None], list[K], float | None]:
-        """Return what a new Frontier needs to continue from here."""
-        return dict(self._promised), list(self._idle), self.time
-
-    def restore(self, state: tuple[dict[K, float | None], list[K], float | None]) -> None:
-        """Continue from what `state` returned."""
-        promised, idle, self.time = state
-        self._promised = dict(promised)
-        self._idle = set(idle)
-
-    def less_than(self, time: float) -> bool:
-        """Return whether the frontier is before `time`. Before its first value it is before every time."""
-        return self.time is None or self.time < time
-
-    def less_equal(self, time: float) -> bool:
-        """Return whether the frontier is not after `time`."""
-        return self.time is None or self.time <= time
-
-    def _move(self) -> bool:
-        """Move the frontier to the least promise of the inputs that count. Return whether it moved."""
+    def _move(self) -> None:
+        """Move the frontier to the least promise of the inputs that count."""
         lowest: float | None = None
         for source, time in self._promised.items():
             if source in self._idle:
                 continue
             if time is None:
-                return False
+                return
             if lowest is None or time < lowest:
                 lowest = time
-        if lowest is None or not self.less_than(lowest):
-            return False
-        self.time = lowest
-        return True
+        if lowest is not None and (self.time is None or lowest > self.time):
+            self.time = lowest
 
     def __repr__(self) -> str:
         return f"Frontier({self.time!r})"
@@ -321,26 +293,18 @@ class Watermarker:
         return grid.passed(newest - self._lag)
 
 
-def judge_by_row(nodes: Sequence[Node], edges: Sequence[Edge]) -> set[str]:
+def judge_by_row(nodes: Sequence[Node], graph: Graph) -> set[str]:
     """Return the names of the nodes that need no cuts, because each row tells them whether it is late."""
-    senders_of: dict[str, list[Node]] = {}
-    for edge in edges:
-        senders_of.setdefault(edge.target.node.name, []).append(edge.source.node)
     by_name = {node.name: node for node in nodes}
-    return {node.name for node in nodes if node.judges_rows and _gets_times_as_stamped(node, senders_of, by_name)}
+    return {node.name for node in nodes if node.judges_rows and _gets_times_as_stamped(node, graph, by_name)}
 
 
-def _gets_times_as_stamped(node: Node, senders_of: Mapping[str, list[Node]], by_name: Mapping[str, Node]) -> bool:
+def _gets_times_as_stamped(node: Node, graph: Graph, by_name: Mapping[str, Node]) -> bool:
     """Return whether a node's items come from one source, by a single path on which no node changes their times."""
-    while True:
-        senders = senders_of.get(node.name, [])
-        if len(senders) != 1:
-            return False
-        node = by_name[senders[0].name]
-        if isinstance(node, Source):
-            return not node.gives_marks  # such a source brings its own watermarks, as from another shard
-        if not node.keeps_times:
-            return False
-
-
-__all__ = ["judge_by_row"]
+    way = edges_before(graph, node.name)
+    is_single_path = len({edge.target.node.name for edge in way}) == len(way)
+    if not way or not is_single_path:
+        return False
+    *between, first = [by_name[edge.source.node.name] for edge in way]
+    # A source that `gives_marks` brings its own watermarks, as from another shard.
+    return isinstance(first, Source) and not first.gives_marks and all(each.keeps_times for each in between)

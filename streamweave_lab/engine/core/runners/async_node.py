@@ -133,7 +133,7 @@ class AsyncRunner(NodeRunner):
     def assess(self) -> Activity:
         """Return BUSY while something is in flight, BLOCKED while results wait for room."""
         has_calls = bool(self.in_flight or self.todo)
-        if has_calls and not self.finished and not self._can_step():
+        if has_calls and not self.finished and not self.has_input():
             activity = BUSY if self.has_room() else BLOCKED
         else:
             activity = super().assess()
@@ -194,15 +194,11 @@ class AsyncRunner(NodeRunner):
         if any(channel.waiting for channel in self.out_channels):  # earlier output has found no room yet
             return self._can_flush_waiting()
         # A node is `finished` once it has sent its last barrier, and `ended` once no output waits for room.
-        return not self.ended and (self.finished or (self._can_step() and self.has_room()))
-
-    def _can_step(self) -> bool:
-        """Return whether there are results to send, or input that may be taken in."""
-        return self._has_results() or (self.room() > 0 and not self._waits_for_barrier and super().has_input())
+        return not self.ended and (self.finished or (self.has_input() and self.has_room()))
 
     def has_input(self) -> bool:
-        """Return whether a result can leave or an item can be taken in."""
-        return self._can_step()
+        """Return whether there are results to send, or input that may be taken in."""
+        return self._has_results() or (self.room() > 0 and not self._waits_for_barrier and super().has_input())
 
     @property
     def holds(self) -> int:
@@ -342,13 +338,10 @@ class AsyncRunner(NodeRunner):
     def _start_workers(self) -> None:
         """Start a worker for each item that waits, as far as `concurrency` allows."""
         for _ in range(min(self.slot_count - self._worker_count, len(self.todo))):
-            self._start_worker()
-
-    def _start_worker(self) -> None:
-        self._worker_count += 1
-        worker = start_task(self.core, self.node.name, self._work(), self.node.name)
-        worker.add_done_callback(self._worker_ended)
-        self.workers.append(worker)
+            self._worker_count += 1
+            worker = start_task(self.core, self.node.name, self._work(), self.node.name)
+            worker.add_done_callback(self._worker_ended)
+            self.workers.append(worker)
 
     async def _work(self) -> None:
         """Be one worker: await the call for one slot after the other. A worker whose call times out ends."""
@@ -391,7 +384,7 @@ class AsyncRunner(NodeRunner):
                 self.core.fail(self.node.name, error, slot.item)
                 raise
             except BaseException as error:
-                if issubclass(type(error), GeneratorExit) and not _is_running(loop):
+                if issubclass(type(error), GeneratorExit) and asyncio._get_running_loop() is not loop:
                     raise  # the loop has ended, and this coroutine is being closed
                 self._report_if_ended(error)
                 failure = error
@@ -531,11 +524,3 @@ class AsyncRunner(NodeRunner):
             sleeper = self._sleeping.popleft()
             if not sleeper.done():
                 sleeper.set_result(None)
-
-
-def _is_running(loop: asyncio.AbstractEventLoop) -> bool:
-    """Return whether `loop` is running in this thread."""
-    try:
-        return asyncio.get_running_loop() is loop
-    except RuntimeError:
-        return False

@@ -380,10 +380,7 @@ class SourceRunner(NodeRunner):
         else:
             if barrier.config is not None:
                 self.take_config(barrier.config, is_open=self.reopening is None)
-            if barrier.snapshot:
-                self.core.take_snapshot(self)
-            self._mark_all(barrier)
-            self.core.barrier_passed(self.index, barrier.epoch)
+            self._pass(barrier)
         self.wait_until = None
         self.core.changed |= self.bit
 
