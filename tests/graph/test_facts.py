@@ -15,6 +15,7 @@ from streamweave_lab.graph.facts import Facts, Read, facts_of, has_own_code, ove
 from streamweave_lab.graph.fields.optional import Presence, presence_of
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.walks import STOP, edges_after, edges_before
+from streamweave_lab.testing.loop import run_virtual
 
 X = sw.col("x")
 ROWS = [{"x": 9}, {"x": 11}, {"x": 10}, {"x": 100}]
@@ -85,6 +86,19 @@ def test_a_misspelt_field_is_found_behind_an_operator_that_declares_to_pass_item
     assert presence_of(declared, "big", "xx") is Presence.IN_ALL_OR_NONE
     with pytest.raises(RunFailedError, match="xx"):
         declared.run_to_end()
+
+
+def test_a_node_without_the_port_out_may_declare_that_order_does_not_matter() -> None:
+    class Unordered(sw.Collect[Any]):
+        def __streamweave_facts__(self) -> Facts:
+            return Facts(depends_on_order=False)
+
+    async def main() -> list[Any]:
+        run = sw.Graph("g", sw.Replay("rows", ROWS) >> Unordered("own")).start()
+        await run.done()
+        return list(run["own"].items)
+
+    assert run_virtual(main()) == ROWS
 
 
 def subclass(base: type, **members: Any) -> Any:

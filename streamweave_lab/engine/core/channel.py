@@ -146,24 +146,23 @@ class Channel:
         else:
             self._push_mark(entry)
 
-    def flush_waiting(self) -> bool:
-        """Move what fits from `waiting` to the queue. Return whether nothing is left waiting."""
+    def flush_waiting(self) -> None:
+        """Move what fits from `waiting` to the queue."""
         waiting = self.waiting
         while waiting:
             entry = waiting[0]
             if type(entry) is Batch:
                 room = self.capacity - self.queued
                 if room <= 0:
-                    return False
+                    return
                 if len(entry.items) > room:
                     entry, waiting[0] = entry.split(room)
                     self._push(entry, room)
-                    return False
+                    return
                 self._push(entry, len(entry.items))
             else:
                 self._push_mark(entry)
             waiting.popleft()
-        return True
 
     def take(self, limit: int) -> Batch:
         """Take at most `limit` items of the first entry, which must be a batch. Its other items stay in the queue."""
@@ -227,8 +226,7 @@ class Channel:
         """Remove everything that is left, and count its items as dropped."""
         waiting = self.left - self.queued
         self.sent += waiting  # `sent` must include all that is dropped
-        left = self.queued + waiting
-        self.dropped += left
+        self.dropped += self.left
         self.queued = 0
         self._owns_head = False
         self.queue.clear()

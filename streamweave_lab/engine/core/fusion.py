@@ -349,6 +349,3 @@ def _may_follow(runner: NodeRunner, *, decided: bool) -> bool:
     if isinstance(runner.ins[0], ColumnsChannel) or node._call_timeout is not None:
         return False
     return len(node.functions) <= _MOST_MEMBERS
-
-
-__all__ = ["Chain", "chains"]

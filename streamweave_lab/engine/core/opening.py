@@ -65,7 +65,8 @@ def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
     if make := getattr(type(node), "_engine_runner", None):
         return cast("NodeRunner", make(node, core, index))
     runner = runner_class(core, node)(core, index, node)
-    if runner.facts.multiplies and not runner.facts.depends_on_order:  # as a FlatMap
+    has_ports_of_a_step = "in" in node.inputs and "out" in node.outputs
+    if has_ports_of_a_step and runner.facts.multiplies and not runner.facts.depends_on_order:  # as a FlatMap
         runner.cost = FlatMapCost(runner.items_in, runner.items_out)  # also limits a turn by its output
     return runner
 

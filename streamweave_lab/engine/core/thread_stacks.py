@@ -39,8 +39,3 @@ def stack_of(frame: FrameType | None) -> Iterator[FrameType]:
     while frame is not None:
         yield frame
         frame = frame.f_back
-
-
-def module_of(frame: FrameType | None) -> str:
-    """Return the name of the module whose code a frame runs; "" without a frame."""
-    return "" if frame is None else str(frame.f_globals.get("__name__"))

@@ -15,8 +15,8 @@ from random import Random
 from types import AsyncGeneratorType, FrameType
 from typing import Any
 
-from streamweave_lab.engine.core.thread_stacks import module_of
 from streamweave_lab.engine.profiling.stacks import Owners, Spot
+from streamweave_lab.engine.starting.real_waits import module_of
 
 _MAX_TASKS = 20
 """Of more tasks than this, only a random sample is examined."""

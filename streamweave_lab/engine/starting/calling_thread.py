@@ -19,8 +19,8 @@ from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.failures import clean_ups
-from streamweave_lab.engine.core.thread_stacks import module_of
 from streamweave_lab.engine.event_loop import Scheduler, install_scheduler
+from streamweave_lab.engine.starting.real_waits import module_of
 from streamweave_lab.engine.starting.virtual_time import LONGEST_SLEEP, VirtualLoop
 from streamweave_lab.graph.node import Node
 

@@ -16,7 +16,6 @@ from typing import Any
 from weakref import WeakSet
 
 from streamweave_lab.engine.core.failures import contained_exits
-from streamweave_lab.engine.core.thread_stacks import module_of
 from streamweave_lab.engine.profiling.sources import is_library
 from streamweave_lab.installation import PACKAGE
 
@@ -80,6 +79,11 @@ class RealWaits:
         work = thread.function if isinstance(thread, threading.Timer) else getattr(thread, "_target", None)
         module = getattr(work, "__module__", None) or ""
         return not module.startswith(("concurrent.futures.", _OUR_MODULES_PREFIX))
+
+
+def module_of(frame: FrameType | None) -> str:
+    """Return the name of the module whose code a frame runs; "" without a frame."""
+    return "" if frame is None else str(frame.f_globals.get("__name__"))
 
 
 def _is_for_engine(creator: FrameType) -> bool:

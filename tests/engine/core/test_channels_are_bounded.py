@@ -37,7 +37,8 @@ def test_a_batch_that_does_not_fit_goes_in_part_and_the_rest_waits(channel: Chan
     channel.put(Batch([4, 5, 6, 7]))
     assert (channel.queued, channel.peak, channel.left) == (5, 5, 7)
     assert channel.take(3).items == [1, 2, 3]
-    assert channel.flush_waiting()
+    channel.flush_waiting()
+    assert not channel.waiting
     assert (channel.queued, channel.left) == (4, 4)
     assert [channel.take(9).items for _ in range(2)] == [[4, 5], [6, 7]]
     check_edge(channel)

@@ -258,6 +258,3 @@ def _has_value(cell: Any) -> bool:
     except ValueError:
         return False
     return True
-
-
-__all__ = ["Change", "changes", "check_made_with", "marks_of"]
