@@ -11,6 +11,7 @@ import builtins
 import sys
 from functools import wraps
 from opcode import opname
+from threading import main_thread
 from traceback import walk_stack
 from types import FrameType
 from typing import Any, NoReturn
@@ -31,7 +32,8 @@ class Script:
 def watch_script_end() -> None:
     """Begin to watch. The import does this, because `sys.exit(main())` looks the function up before a run starts."""
     if not hasattr(sys, "ps1") and "pytest" not in sys.modules:  # these decide on the exit code themselves
-        Script.frame, _ = list(walk_stack(sys._getframe()))[-1]
+        innermost = sys._current_frames().get(main_thread().ident or 0)  # another thread may be importing
+        Script.frame = innermost and list(walk_stack(innermost))[-1][0]
         atexit.register(setattr, Script, "frame", None)  # the frame would keep the script's files from being closed
         sys.exit = _exit
 

@@ -171,12 +171,14 @@ def test_an_environment_names_the_python_that_has_made_it():
 @pytest.mark.parametrize(
     ("end", "is_zero"), [("pass", True), ("sys.exit()", True), ("sys.exit(78)", False), ("raise SystemExit(78)", False)]
 )
-def test_the_end_of_a_script_can_be_seen_at_exit(end, is_zero):
+@pytest.mark.parametrize("watch", ["watch_script_end()", "(t := Thread(target=watch_script_end)).start(); t.join()"])
+def test_the_end_of_a_script_can_be_seen_at_exit(end, is_zero, watch):
     code = (  # only this file of the package, which starts much faster
         f"import sys; sys.path.append({str(Path(script_end.__file__).parent)!r})\n"
         "from script_end import *\n"
         "from builtins import SystemExit\n"
-        "watch_script_end(); Script.has_run = True\n"
+        "from threading import Thread\n"
+        f"{watch}; Script.has_run = True\n"
         f"atexit.register(lambda: print(ends_with_zero()))\n{end}"
     )
     ended = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)

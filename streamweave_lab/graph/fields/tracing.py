@@ -17,7 +17,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from itertools import islice
+from itertools import islice, permutations
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -37,7 +37,7 @@ from streamweave_lab.graph.walks import STOP, edges_after
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.node import Node
-    from streamweave_lab.graph.port import Edge, In
+    from streamweave_lab.graph.port import Edge, In, Out
 
 _MAX_SEARCHED = 1000
 """How many entries of a container are examined at most. A larger one holds data."""
@@ -68,7 +68,19 @@ def field_uses(nodes: Collection[Node], edges: Sequence[Edge], settings: Values)
         for slot, name in trace.join_keys:
             if any(other is not trace and other_slot == slot for other, other_slot in typed_keys):
                 trace.note(slot[0], FieldUses({name: Use.JOINED}))
-    return {trace.source.name: trace.uses() for trace in traces if isinstance(trace.source, GivesTexts)}
+    uses = {trace.source.name: trace.uses() for trace in traces if isinstance(trace.source, GivesTexts)}
+    for trace, other in permutations(traces, 2):
+        if trace.source.name in uses and trace.merges_with(other):
+            _doubt_empty_texts(uses[trace.source.name], other, uses.get(other.source.name, NO_USES))
+    return uses
+
+
+def _doubt_empty_texts(uses: FieldUses, other: _Trace, other_uses: FieldUses) -> None:
+    """Mark the fields in which an empty text may be an empty cell, but also a value of the other source."""
+    for node in other.senders:
+        for name, origin in uses.cells.get(node, {}).items():
+            if origin.has_empty_texts and not origin.changed_by and name not in other_uses.cells.get(node, ()):
+                uses.cells[node][name] = origin._replace(changed_by=f"a merge with {other.source.name}", value_of=None)
 
 
 def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses]) -> None:
@@ -76,11 +88,18 @@ def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses]) -> None:
     for node in nodes:
         if isinstance(node, GivesTexts):
             node._uses = uses.get(node.name, NO_USES)
-        origins = {name: origin for each in uses.values() for name, origin in each.cells.get(node.name, {}).items()}
+        cells = [each.cells.get(node.name, {}) for each in uses.values()]
+        origins = {name: _joint([each[name] for each in cells if name in each]) for name in set().union(*cells)}
         if origins and isinstance(node, TakesSettings):
             node._with_cells = Cells(origins).bound
             if not settings_of(node):  # otherwise this happens with each configuration
                 node._bind_expressions(node._with_cells)
+
+
+def _joint(origins: Sequence[CellOrigin]) -> CellOrigin:
+    """Return one origin for a field that comes from several sources, whichever of them is drawn first."""
+    rawest = max(origins, key=lambda origin: (origin.has_empty_texts, origin.value_of is not None))
+    return rawest._replace(changed_by=max(origin.changed_by for origin in origins))
 
 
 class _Trace:
@@ -96,7 +115,9 @@ class _Trace:
         """The fields that are keys of joins, as (slot, field). A slot is the name of a join and an index in its key."""
         self._notes: dict[str, list[FieldUses]] = defaultdict(list)
         """By node: what it does with the fields."""
-        self._senders: dict[str, list[str]] = defaultdict(list)
+        self.senders: dict[str, list[str]] = defaultdict(list)
+        self._edges: dict[In[Any], set[Out[Any]]] = defaultdict(set)
+        """By input port: the ports from which the items come there."""
         self._all_senders = {edge.source.node.name for edge in edges}
         self._steps_follow = {edge.source.node.name for edge in edges if edge.target.node.name in self._all_senders}
         self._reads: list[tuple[str, Expression, Use, _Route]] = []
@@ -105,8 +126,13 @@ class _Trace:
             parsed = dict.fromkeys(_texts_in(source.time) or (), Use.TEXT)  # it parses these fields itself
             self.note(source.name, replace(_uses_of_function(source.time), by_name=parsed, shows_all=True))
         for edge, route in edges_after(edges, source.name, _Route(), self._route_on):
-            self._senders[edge.target.node.name].append(edge.source.node.name)
+            self.senders[edge.target.node.name].append(edge.source.node.name)
+            self._edges[edge.target].add(edge.source)
             self._visit(edge.target, route)
+
+    def merges_with(self, other: _Trace) -> bool:
+        """Return whether the items of another source come by an edge of their own to a port that gets these items."""
+        return any(senders - self._edges[port] for port, senders in other._edges.items() if port in self._edges)
 
     def note(self, node: str, uses: FieldUses) -> None:
         """Add to what a node does with the fields."""
@@ -116,10 +142,10 @@ class _Trace:
         """Return the findings."""
         views: dict[str, View] = {}
         for node, facts in self._facts.items():
-            if node in self._senders or node == self.source.name:
+            if node in self.senders or node == self.source.name:
                 own = merged(self._notes[node])
-                so_far = merged([own, *(views[sender].uses for sender in self._senders.get(node, ()))])
-                needs_all_rows = node in self._senders and (facts.depends_on_order or not facts.passes_fields)
+                so_far = merged([own, *(views[sender].uses for sender in self.senders.get(node, ()))])
+                needs_all_rows = node in self.senders and (facts.depends_on_order or not facts.passes_fields)
                 views[node] = View(node, own, so_far, needs_all_rows)
         whole = merged([view.own for view in views.values()])
         return replace(whole, views=tuple(views.values()), cells=self._cells(whole))

@@ -70,7 +70,7 @@ class FieldUses:
     """Whether a function or a sink gets cells without naming them."""
     views: tuple[View, ...] = ()
     """One for each node that gets the items."""
-    cells: Mapping[str, Mapping[str, CellOrigin]] = field(default_factory=dict)
+    cells: Mapping[str, dict[str, CellOrigin]] = field(default_factory=dict)
     """By node: the fields of its expressions that are cells."""
 
     def of(self, name: str) -> Use:
@@ -176,7 +176,7 @@ class CellOrigin(NamedTuple):
     aggregated: Use = Use.NONE
     """What the node's aggregates do with the bare field."""
     changed_by: str = ""
-    """The node behind which it is not sure that the field is still that cell."""
+    """The node or merge behind which it is not sure that the field is still that cell."""
 
 
 class GivesTexts:

@@ -144,3 +144,24 @@ def test_a_version_that_is_merged_after_the_first_rows_is_reported_also_on_colum
     run, said = warning_of(CSV("rows", path, time="at") >> by_version >> sw.Collect("out"))
     assert run.status().node("all").on_columns
     assert "the column 'v' is read as numbers" in said
+
+
+def merged_in_a_filter(*sources):
+    kept = sw.Filter("kept", col("status") != "cancelled")
+    return [*(source >> kept for source in sources), kept >> sw.Collect("all")]
+
+
+@pytest.mark.parametrize("types", [(None, {}), ({}, None)])
+def test_the_order_in_which_two_files_are_drawn_does_not_change_their_empty_cells(saved, types):
+    path = saved(orders(4))
+    paths = merged_in_a_filter(CSV("a", path, types=types[0]), CSV("b", path, types=types[1]))
+    assert [row["status"] for row in sw.Graph("g", *paths).run_to_end()["all"].items] == ["sent", "sent"]
+
+
+def test_a_merge_with_a_file_does_not_make_the_empty_texts_of_another_source_missing(saved):
+    path, other = saved(orders(4)), sw.Replay("other", [{"id": 9, "status": ""}])
+    run, warning = warning_of(*merged_in_a_filter(CSV("rows", path), other))
+    assert sorted(int(row["id"]) for row in run["all"].items) == [0, 2, 3, 9]
+    assert "through a merge with other; give rows types={}" in warning
+    run = sw.Graph("g", *merged_in_a_filter(CSV("rows", path, types={}), other)).run_to_end()
+    assert sorted(row["id"] for row in run["all"].items) == [2, 9]
