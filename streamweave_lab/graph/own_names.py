@@ -208,12 +208,17 @@ def _separate_name(subclass: _Subclass, name: str, *, is_on_instance: bool) -> N
     if overrides and not they_set:
         return
     classes_for_us = subclass.kind.__mro__ if overrides else subclass.ours
-    meanings = _TwoMeanings(name, _definitions_of(subclass.theirs, name), _definitions_of(classes_for_us, name))
-    meanings.overrides = overrides
-    meanings.is_read = is_read
-    meanings.is_probed = "spells" in used  # the code has the name as a string
-    meanings.is_port = name in subclass.ports
-    meanings.handles_port = handles_port
+    meanings = _TwoMeanings(
+        name,
+        our_key=f"_streamweave_{name}",
+        theirs=_definitions_of(subclass.theirs, name)[:1],
+        ours=_definitions_of(classes_for_us, name)[:1],
+        overrides=overrides,
+        is_read=is_read,
+        is_probed="spells" in used,  # the code has the name as a string
+        is_port=name in subclass.ports,
+        handles_port=handles_port,
+    )
     if meanings.theirs and not overrides and not handles_port:
         meanings.warning = override_warning(name, meanings.theirs[0], next(iter(meanings.ours), None))
     _replace(subclass.kind, name, meanings)
@@ -268,30 +273,29 @@ def _adopt_former_hooks(kind: type) -> None:
                 break
 
 
+@dataclass(eq=False, repr=False)
 class _TwoMeanings:
     """An attribute that is one thing for the code of this package, and another for all other code."""
 
-    overrides = False
+    name: str
+    our_key: str
+    """The key of the package's value in `vars(node)`. The user's value is under `name`."""
+    theirs: list[Any]
+    """The member that the user's classes define, as a list of one; empty if they define none."""
+    ours: list[Any]
+    """The same for the package's classes."""
+    overrides: bool
     """Whether what the user's class bodies define under this name is meant for the package."""
-    is_read = False
+    is_read: bool
     """Whether the user's code reads it."""
-    is_probed = False
+    is_probed: bool
     """Whether the user's code may ask for it with `hasattr` or `getattr`, and so must not find ours."""
-    is_port = False
+    is_port: bool
     """Whether it is a port of the user's."""
-    handles_port = False
+    handles_port: bool
     """Whether it is the user's method `on_<port>` for the items of an input port."""
     warning: str | None = None
     """The warning to give, once, when the package ignores a method of the user's that looks like an override."""
-
-    def __init__(self, name: str, theirs: list[Any], ours: list[Any]) -> None:
-        self.name = name
-        self.our_key = f"_streamweave_{name}"
-        """The key of the package's value in `vars(node)`. The user's value is under `name`."""
-        self.theirs = theirs[:1]
-        """The member that the user's classes define, as a list of one; empty if they define none."""
-        self.ours = ours[:1]
-        """The same for the package's classes."""
 
     def __get__(self, node: Any, kind: type | None = None) -> Any:
         caller = sys._getframe(1)
@@ -347,6 +351,3 @@ class _TwoMeanings:
         if not defined:
             raise AttributeError(f"{(kind or type(node)).__name__} has no attribute {self.name!r}")
         return defined[0].__get__(node, kind) if hasattr(type(defined[0]), "__get__") else defined[0]
-
-
-__all__ = ["OwnNames", "as_defined", "declares", "keep_apart", "keep_attributes_apart", "users_hook"]

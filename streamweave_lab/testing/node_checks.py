@@ -14,7 +14,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import deepcopy
-from dataclasses import dataclass
 from itertools import groupby, zip_longest
 from math import inf
 from operator import attrgetter
@@ -106,29 +105,19 @@ class _Entry(NamedTuple):
     watermark: float
 
 
-@dataclass
-class _Outcome:
-    """The items that left a node: sent by port, rejected, and late."""
+_Outcome = dict[str, list[Any]]
+"""The items that left a node: sent by port, rejected, and late. Each key has the words that name them in an error."""
 
-    sent: dict[str, list[Any]]
-    rejected: list[Any]
-    late: list[Any]
 
-    @classmethod
-    def of(cls, *drives: Drive) -> _Outcome:
-        """Return the joint output of drives that ran one after another. Each item is in a tuple with its event time."""
-        sent: dict[str, list[Any]] = {}
-        for drive in drives:
-            for port, items in drive.out.items():
-                sent.setdefault(port, []).extend(zip(items, drive.times[port], strict=True))
-        rejected = [(f.item, type(f.error).__name__, str(f.error), f.time) for d in drives for f in d.failures]
-        late = [pair for d in drives for pair in zip(d.late_items, d.late_times, strict=True)]
-        return cls({port: items for port, items in sent.items() if items}, rejected, late)
-
-    def streams(self) -> dict[str, list[Any]]:
-        """Return all lists of items, each under the words that name it in an error."""
-        sent = {f"sent on {port!r}": items for port, items in self.sent.items()}
-        return {**sent, "rejected": self.rejected, "late": self.late}
+def _outcome_of(*drives: Drive) -> _Outcome:
+    """Return the joint output of drives that ran one after another. Each item is in a tuple with its event time."""
+    sent: _Outcome = {}
+    for drive in drives:
+        for port, items in drive.out.items():
+            sent.setdefault(f"sent on {port!r}", []).extend(zip(items, drive.times[port], strict=True))
+    rejected = [(f.item, type(f.error).__name__, str(f.error), f.time) for d in drives for f in d.failures]
+    late = [pair for d in drives for pair in zip(d.late_items, d.late_times, strict=True)]
+    return {**sent, "rejected": rejected, "late": late}
 
 
 class _Played(NamedTuple):
@@ -149,7 +138,7 @@ class _Check:
         self.config = config
         self.lag = lag
         self.in_order = in_order
-        pickled = getattr(node, "pickled_state", False)  # whether the node wants its state saved with pickle
+        pickled = node.pickled_state  # whether the node wants its state saved with pickle
         self._encode = codec.encode_pickled if pickled else codec.encode
         self._decode = codec.decode_pickled if pickled else codec.decode
 
@@ -178,7 +167,7 @@ class _Check:
         held = drive.node.holds
         self._end(drive)
         self._require(drive.node.holds == 0, f"it still holds {drive.node.holds} items after all inputs have ended")
-        played = _Played(drive, held, _Outcome.of(drive))
+        played = _Played(drive, held, _outcome_of(drive))
         self._check_only_known_items(played.outcome)
         if like is not None:
             self._check_same(like.outcome, played.outcome, f"in {self._batches_text(cuts)} instead of one")
@@ -222,11 +211,11 @@ class _Check:
         self._require(held_after == held, f"{where}: it held {held} items before, and {held_after} after restore()")
         self._play(second, script[at:], items_fed)
         self._end(second)
-        self._check_same(expected, _Outcome.of(first, second), f"{where}, in {self._batches_text(cuts)}")
+        self._check_same(expected, _outcome_of(first, second), f"{where}, in {self._batches_text(cuts)}")
 
     def check_all_leave(self, played: _Played) -> None:
         """Check that as many items were sent, rejected or found late as came."""
-        left = sum(map(len, played.outcome.streams().values()))
+        left = sum(map(len, played.outcome.values()))
         self._require(left == len(self.rows), f"{len(self.rows)} items came, but {left} left")
 
     def _new_drive(self) -> Drive:
@@ -278,16 +267,15 @@ class _Check:
     def _check_only_known_items(self, outcome: _Outcome) -> None:
         """Check that each rejected or late item was in the input."""
         known = [row.item for row in self.rows]
-        for item, *_ in (*outcome.rejected, *outcome.late):
+        for item, *_ in (*outcome["rejected"], *outcome["late"]):
             self._require(item in known, f"it rejected {item!r} or found it late more often than it came")
             known.remove(item)
 
     def _check_same(self, expected: _Outcome, found: _Outcome, how: str) -> None:
         """Check that two outcomes are equal. `how` describes the second pass in the error."""
-        one, other = expected.streams(), found.streams()
         order: Callable[[list[Any]], list[Any]] = list if self.in_order else lambda pairs: sorted(pairs, key=repr)
-        for what in {**one, **other}:
-            both = zip_longest(order(one.get(what, [])), order(other.get(what, [])), fillvalue="missing")
+        for what in {**expected, **found}:
+            both = zip_longest(order(expected.get(what, [])), order(found.get(what, [])), fillvalue="missing")
             for place, (was, now) in enumerate(both):
                 if not are_equal(was, now):
                     self._require(False, f"{how}, item {place} {what} is {now!r} instead of {was!r}")
@@ -388,6 +376,3 @@ class _EmittedItems(list[Any]):
     def append(self, item: Any) -> None:
         self._sent.add(item)
         super().append(item)
-
-
-__all__ = ["SharingDrive", "check_logic"]

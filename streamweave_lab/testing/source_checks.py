@@ -249,9 +249,9 @@ class _Reading:
                 return
             if isinstance(answer, Wait):
                 self._drive.sleep(answer.seconds)  # in virtual time
+            elif not isinstance(answer, list):
+                raise _broken_promise(f"poll returned {answer!r}; it must return a list, Wait or END")
             else:
-                _require(isinstance(answer, list), f"poll returned {answer!r}; it must return a list, Wait or END")
-                assert isinstance(answer, list)  # noqa: S101 - for the type checker
                 _require(len(answer) <= asked, f"poll({asked}) returned {len(answer)} items")
                 self.items += answer
                 empty = 0 if answer else empty + 1
@@ -353,6 +353,3 @@ def _require(condition: bool, message: str) -> None:
 
 def _broken_promise(how: str) -> AssertionError:
     return AssertionError(f"the source breaks a promise: {how}")
-
-
-__all__ = ["check_source"]

@@ -119,15 +119,5 @@ def _is_restrictive_class(kind: Any) -> bool:
 
 def _subclasses(kind: type) -> set[type]:
     """Return all classes below one, at any depth."""
-    found: set[type] = set()
-    todo = [kind]
-    while todo:
-        children: list[type] = type.__subclasses__(todo.pop())
-        for each in children:
-            if each not in found:
-                found.add(each)
-                todo.append(each)
-    return found
-
-
-__all__ = ["can_fit", "type_problem", "type_text"]
+    children: list[type] = type.__subclasses__(kind)
+    return set(children).union(*map(_subclasses, children))

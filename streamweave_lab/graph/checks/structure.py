@@ -44,8 +44,7 @@ def check_drawing(graph: str, paths: tuple[Any, ...]) -> tuple[dict[str, Node], 
 
     Raises: GraphError that names everything that is wrong.
     """
-    unique_edges, problems = _unique_edges(paths)
-    edges = tuple(unique_edges)
+    edges, problems = _unique_edges(paths)
     connected = [node for edge in edges for node in (edge.source.node, edge.target.node)]
     nodes = list(dict.fromkeys([*connected, *(path for path in paths if isinstance(path, Node))]))
     for node in nodes:
@@ -109,21 +108,19 @@ def _message(graph: str, problems: list[str]) -> str:
     return f"graph {graph!r} has {len(problems)} problems:" + "".join(f"\n- {problem}" for problem in problems)
 
 
-def _unique_edges(paths: tuple[Any, ...]) -> tuple[list[Edge], list[str]]:
+def _unique_edges(paths: tuple[Any, ...]) -> tuple[tuple[Edge, ...], list[str]]:
     """Return the edges of all paths, and what is wrong with the paths."""
     edges: dict[tuple[int, str, int, str], Edge] = {}
     problems: list[str] = []
     for path in paths:
-        if not isinstance(path, ClosedPath | Node):
+        if isinstance(path, ClosedPath):
+            for edge in path.edges:
+                ends = (id(edge.source.node), edge.source.name, id(edge.target.node), edge.target.name)
+                if edges.setdefault(ends, edge) is not edge:
+                    problems.append(f"the edge {edge!r} is drawn twice")
+        elif not isinstance(path, Node):  # a single node has no edges
             problems.append(f"{path!r} is not a path; draw one with >>")
-            continue
-        if not isinstance(path, ClosedPath):  # a single node
-            continue
-        for edge in path.edges:
-            ends = (id(edge.source.node), edge.source.name, id(edge.target.node), edge.target.name)
-            if edges.setdefault(ends, edge) is not edge:
-                problems.append(f"the edge {edge!r} is drawn twice")
-    return list(edges.values()), problems
+    return tuple(edges.values()), problems
 
 
 def _repeated_names(nodes: list[Node]) -> Iterator[str]:
@@ -192,6 +189,3 @@ def _find_cycle(senders_by_node: dict[Node, set[Node]], edges: tuple[Edge, ...])
     ring = [*seen[seen.index(node) :], node][::-1]
     steps = [next(e for e in edges if e.source.node is a and e.target.node is b) for a, b in pairwise(ring)]
     return ", ".join(map(repr, steps))
-
-
-__all__ = ["WarnsAboutGraph", "check_drawing", "check_start", "show_graph_warnings"]

@@ -15,6 +15,7 @@ from itertools import pairwise
 from types import CodeType, FunctionType
 from typing import Any, Literal
 
+from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.first_names import first_names
 
 Use = Literal["sets", "reads", "reads of a base", "spells"]
@@ -61,18 +62,13 @@ class NameUses:
         elif isinstance(member, FunctionType):
             code = member.__code__
             is_new = code not in self._self_names
-            self._add_code(code, code.co_varnames[0] if code.co_argcount else "self")
+            self_name = code.co_varnames[0] if code.co_argcount else "self"
+            self._self_names |= dict.fromkeys(with_inner(code), self_name)
             self._add_member(getattr(member, "__wrapped__", None))
             if is_new:  # a closure may refer to its own function
                 for cell in member.__closure__ or ():  # a decorator keeps the method there
                     with suppress(ValueError):  # the cell is empty
                         self._add_member(cell.cell_contents)
-
-    def _add_code(self, code: CodeType, self_name: str) -> None:
-        self._self_names[code] = self_name
-        for inner in code.co_consts:
-            if isinstance(inner, CodeType):
-                self._add_code(inner, self_name)
 
 
 @lru_cache(maxsize=512)
@@ -91,6 +87,3 @@ def _uses_by_attribute(code: CodeType, self_name: str) -> dict[str, set[Use]]:
         elif str(previous.argval) in first_names():  # its keys are the names of the public classes, such as "Step"
             uses[instruction.argval].add("reads of a base")
     return uses
-
-
-__all__ = ["NameUses"]

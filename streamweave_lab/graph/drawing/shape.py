@@ -5,13 +5,15 @@ A Graph has one, and so does the Status of a run, which may be in another proces
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sized
+from collections.abc import Sized
 from dataclasses import dataclass
-from typing import Literal, Protocol
+from typing import TYPE_CHECKING, Literal
 
 from streamweave_lab.graph.node import Node
-from streamweave_lab.graph.port import Edge
 from streamweave_lab.showing import how_many
+
+if TYPE_CHECKING:
+    from streamweave_lab.graph.graph import Graph
 
 Role = Literal["source", "step", "sink"]
 
@@ -42,16 +44,7 @@ class GraphShape:
     edges: tuple[EdgeShape, ...]
 
 
-class HasShape(Protocol):
-    """The part of `Graph` that is needed here."""
-
-    name: str
-    edges: tuple[Edge, ...]
-
-    def __iter__(self) -> Iterator[Node]: ...
-
-
-def shape_of(graph: HasShape) -> GraphShape:
+def shape_of(graph: Graph) -> GraphShape:
     """Return the shape of a graph."""
     nodes = tuple(NodeShape(node.name, node.kind, role_of(node)) for node in graph)
     return GraphShape(graph.name, nodes, tuple(EdgeShape(repr(e.source), repr(e.target)) for e in graph.edges))

@@ -14,7 +14,7 @@ operand then says where that came from.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -290,7 +290,10 @@ class Expression:
     @property
     def fields(self) -> tuple[str, ...]:
         """The names of the fields that it reads, each once."""
-        return tuple(dict.fromkeys(self._fields()))
+        if self.symbol == "field":
+            return self.operands
+        parts = [each for each in self.operands if isinstance(each, Expression)]
+        return tuple(dict.fromkeys(name for part in parts for name in part.fields))
 
     @cached_property
     def function(self) -> Function:
@@ -335,13 +338,6 @@ class Expression:
 
     def _no_value_error(self) -> GraphError:
         return GraphError(f"setting({self._settings[0].name!r}) has no value here; {WHERE_SETTINGS_WORK}")
-
-    def _fields(self) -> Iterator[str]:
-        if self.symbol == "field":
-            yield self.operands[0]
-        for each in self.operands:
-            if isinstance(each, Expression):
-                yield from each._fields()
 
 
 def _bracketed(expression: Expression) -> str:
