@@ -25,6 +25,7 @@ from streamweave_lab.graph.fields.picking import is_named, live_picker
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_function
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Node
+from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
@@ -101,6 +102,16 @@ class FunctionNode(Node, TakesSettings):
         if is_named(f) and config is not None:
             raise GraphError(f"{self!r}: config= needs a function of an item and the configuration, not {f!r}")
         self._set_function(read(self, "f", f) if is_named(f) else f, config)
+
+    def _set_concurrency(self, concurrency: int) -> None:
+        """Keep `concurrency`. Raises: GraphError if it is less than 1, or more for a function that is not awaited."""
+        if not isinstance(concurrency, int):
+            raise GraphError(f"{self!r}: concurrency must be a whole number, not {show(concurrency)}")
+        if concurrency < 1:
+            raise GraphError(f"{self!r}: concurrency must be at least 1, not {concurrency}")
+        if concurrency > 1 and not self.awaits:
+            raise GraphError(f"{self!r}: concurrency={concurrency} needs a coroutine function, not {self._f!r}")
+        self.concurrency = concurrency
 
     def _check_kind(self, f: Callable[..., Any]) -> None:
         """Raise GraphError if this node cannot use what `f` returns."""

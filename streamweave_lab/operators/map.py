@@ -474,9 +474,8 @@ class MapAsync(Step[I_contra, O_co], FunctionNode):
         timeout: Duration | None = None,
     ) -> None:
         super().__init__(name, timeout=timeout)
-        check_concurrency(self, concurrency)
         self._set_function(f, config)
-        self.concurrency = concurrency
+        self._set_concurrency(concurrency)
         self.ordered = ordered
 
     def __streamweave_facts__(self) -> Facts:
@@ -486,11 +485,3 @@ class MapAsync(Step[I_contra, O_co], FunctionNode):
         """Return the coroutine of one item, for the engine to await. An `async def` would cost a second coroutine."""
         coroutine: CoroutineType[Any, Any, Any] = self._logic(item)
         return coroutine
-
-
-def check_concurrency(node: object, concurrency: int) -> None:
-    """Raise GraphError if `concurrency` is less than 1."""
-    if not isinstance(concurrency, int):
-        raise GraphError(f"{node!r}: concurrency must be a whole number, not {show(concurrency)}")
-    if concurrency < 1:
-        raise GraphError(f"{node!r}: concurrency must be at least 1, not {concurrency}")

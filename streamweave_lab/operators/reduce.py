@@ -34,11 +34,7 @@ from streamweave_lab.operators.contents.so_far import so_far
 from streamweave_lab.operators.function_base import NOT_VALUES, C, Failed, FunctionNode, check_key, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
-from streamweave_lab.operators.values.copies import (
-    PIECE,
-    copy_state,
-    returns_copy,
-)
+from streamweave_lab.operators.values.copies import PIECE, copy_state, returns_copy
 from streamweave_lab.operators.values.sent_copies import SentCopies
 from streamweave_lab.operators.values.value_shapes import SCALARS
 from streamweave_lab.operators.windows.folds.folds import Fold

@@ -7,7 +7,7 @@ reject a coroutine as a result, because it would count as true although nobody h
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from inspect import Parameter
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic, overload
@@ -20,6 +20,7 @@ from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_fun
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import In, Inlet, Out, T, named_outputs
+from streamweave_lab.operators.clocked.delay import with_times
 from streamweave_lab.operators.function_base import NOT_VALUES, FunctionNode, check_value, refusing_coroutines
 from streamweave_lab.typehints import signature_of
 
@@ -209,10 +210,9 @@ class Iterate(Step[T, T], FunctionNode):
         f = self._logic
         until = self._until
         limit = self._limit
-        times: Sequence[float | None] = batch.times or [None] * len(batch.items)
         # The values and their event times, by whether they have converged.
         results: dict[bool, tuple[list[Any], list[Any]]] = {True: ([], []), False: ([], [])}
-        for item, time in zip(batch.items, times, strict=True):
+        for item, time in with_times(batch):
             try:
                 converged, value = repeat(item, f, until, limit)
                 if type(converged) in NOT_VALUES:  # a coroutine counts as true

@@ -17,7 +17,7 @@ from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic, cast, overload
 
 from streamweave_lab.durations import Duration
-from streamweave_lab.errors import GraphError, NotRunningError, user_failure
+from streamweave_lab.errors import NotRunningError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
@@ -29,7 +29,6 @@ from streamweave_lab.operators.function_base import NOT_VALUES, C, FunctionNode,
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
-from streamweave_lab.operators.map import check_concurrency
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.tabular import Tabular
@@ -125,9 +124,8 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
         self, name: str, key: Callable[[T], Hashable] | Names | None = None, *, expire_after: Duration | None = None
     ) -> None:
         super().__init__(name)
-        key = picker(self, "key", key)
+        self._key = picker(self, "key", key)
         self._set_key_expiry(expire_after)
-        self._key = key
 
     def __streamweave_facts__(self) -> Facts:
         return Facts(reads=(Read(self._key, Use.KEY),), keeps="latest", contents=lambda: self._items)
@@ -285,12 +283,9 @@ class ForEach(Sink[I_contra], FunctionNode):
         timeout: Duration | None = None,
     ) -> None:
         super().__init__(name, timeout=timeout)
-        check_concurrency(self, concurrency)
         self.awaits = is_async(f)
         self._set_function(f, config)
-        if concurrency > 1 and not self.awaits:
-            raise GraphError(f"{self!r}: concurrency={concurrency} needs a coroutine function, not {f!r}")
-        self.concurrency = concurrency
+        self._set_concurrency(concurrency)
 
     def __streamweave_facts__(self) -> Facts:
         return Facts(reads=self._function_reads(), multiplies=False, depends_on_order=False)

@@ -25,6 +25,7 @@ from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
+from streamweave_lab.operators.clocked.delay import with_times
 from streamweave_lab.operators.combining.holding import HoldingNode, check_at_least_one
 from streamweave_lab.operators.contents.facts import Fact, Held, Parts
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
@@ -66,12 +67,10 @@ class Take(Step[T, T]):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Send as many of the items as are still wanted."""
-        if not self._left:
-            self.stop_input()
-            return
-        taken, _ = batch.split(self._left)
-        self._left -= len(taken)
-        self.send("out", taken.items, taken.times)
+        if self._left:
+            taken, _ = batch.split(self._left)
+            self._left -= len(taken)
+            self.send("out", taken.items, taken.times)
         if not self._left:
             self.stop_input()
 
@@ -106,10 +105,9 @@ class Sample(Step[T, T]):
         super().__init__(name)
         if not 0 <= share <= 1:
             raise GraphError(f"{self!r}: share must be from 0 to 1, not {share!r}")
-        key = picker(self, "key", key)
+        self._key = picker(self, "key", key)
         self._share = share
         self._seed = seed
-        self._key = key
 
     def __streamweave_facts__(self) -> Facts:
         return Facts(
@@ -131,20 +129,19 @@ class Sample(Step[T, T]):
             random = self._random.random
             chosen = [index for index in range(len(batch.items)) if random() < share]
         else:
-            chosen = [index for index in range(len(batch.items)) if self._is_chosen(key, batch, index)]
+            chosen = [index for index, (item, time) in enumerate(with_times(batch)) if self._is_chosen(key, item, time)]
         times = [batch.times[index] for index in chosen] if batch.times else None
         self.send("out", [batch.items[index] for index in chosen], times)
 
-    def _is_chosen(self, key_of: Callable[[Any], Any], batch: Batch, index: int) -> bool:
+    def _is_chosen(self, key_of: Callable[[Any], Any], item: Any, time: float | None) -> bool:
         """Return whether the hash of an item's key falls into the share. Reject the item if `key_of` raises."""
-        item = batch.items[index]
         try:
             key = key_of(item)
             if type(key) in NOT_VALUES:
                 check_value(self, "key", key)
             text = f"{self._seed} {key!r}"
         except user_failure() as error:
-            self.reject(item, error, batch.times[index] if batch.times else None)
+            self.reject(item, error, time)
             return False
         # Not hash(), which differs from process to process.
         digest = blake2b(text.encode(), digest_size=7).digest()  # 56 bits
@@ -193,14 +190,13 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
         expire_after: Duration | None = None,
     ) -> None:
         super().__init__(name)
-        key = picker(self, "key", key, needed=True)
+        self._key = picker(self, "key", key, needed=True)
         self._forever = within == math.inf
         within = math.inf if self._forever else seconds_above_zero(self, "within", within)
         # This sets the step of `_reached`, and `_hold`. With `_forever` the step is not used, but must be finite.
         self._advance_every(1.0 if self._forever else within, hold)
         if self._forever:
             self.window_granularity = None  # it needs no watermarks at exact times
-        self._key = key
         self._within = within
         self._set_key_expiry(expire_after)
 
@@ -254,8 +250,7 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
         """Return the items that are not late, with their event times. With `within=math.inf`, none is late."""
         if not self._forever:
             return super()._on_time(batch, watermarks)
-        times: list[Any] = batch.times or [None] * len(batch.items)
-        return zip(batch.items, times, strict=True)
+        return with_times(batch)
 
     def _advance_to(self, reached: float) -> None:
         """Forget the keys of which no item from `reached` on can be a duplicate."""

@@ -25,9 +25,7 @@ from streamweave_lab.operators.contents.facts import Held, Items
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.reduce import no_key
-from streamweave_lab.operators.values.copies import (
-    returns_copy,
-)
+from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.tabular import Tabular
 
 T = TypeVar("T", bound=Any, default=Any)
@@ -89,11 +87,10 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
     ) -> None:
         super().__init__(name)
         check_at_least_one(self, "k", k)
-        by = picker(self, "by", by, needed=True)
+        self._by = picker(self, "by", by, needed=True)
         key = picker(self, "key", key)
         self._set_key_expiry(expire_after)
         self._k = k
-        self._by = by
         self._key = key or no_key
 
     def __streamweave_facts__(self) -> Facts:

@@ -2,8 +2,8 @@
 
 These nodes have rows: `Collect` (a list of items), `Latest` (the last item of each key), `TopK` (the best items of each
 key), `Count` (one number), and any node that keeps state by key (`shows_state_views`). The run goes on in another
-thread, so nothing here changes a node or locks it. The private attributes of the sinks are read directly, because
-they may still be unset while the run starts.
+thread, so nothing here changes a node or locks it. The sinks are read through the `contents` of their facts,
+which may still be None while the run starts.
 
 A node's `Origin` has the rules for showing its items: `redact`, the user's function that hides private data
 (`show_item` if there is none), and `secrets.hide`, which masks configured secrets in a text. If `origin.remote` is set,

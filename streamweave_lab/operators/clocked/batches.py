@@ -73,10 +73,9 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
                 raise GraphError(f"{self!r}: {items} items do not fit into hold={hold}; give it a larger hold=")
         if seconds is not None:
             seconds = seconds_above_zero(self, "seconds", seconds)
-        key = picker(self, "key", key)
+        self._key = picker(self, "key", key)
         self._items = items or hold
         self._seconds = seconds or math.inf
-        self._key = key
         self._list_size = items if key is None else None
 
     def __streamweave_facts__(self) -> Facts:

@@ -168,8 +168,7 @@ class Delay(PostponingStep[T, T]):
 
     def __init__(self, name: str, seconds: Duration, *, hold: int = 100_000) -> None:
         super().__init__(name, hold)
-        seconds = seconds_above_zero(self, "seconds", seconds)
-        self._longest = seconds  # every item waits this long
+        self._longest = seconds_above_zero(self, "seconds", seconds)  # every item waits this long
 
     def __streamweave_facts__(self) -> Facts:
         return Facts(

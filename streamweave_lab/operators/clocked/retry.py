@@ -29,7 +29,6 @@ from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.operators.clocked.delay import PostponingStep, with_times
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.operators.function_base import FunctionNode, is_async
-from streamweave_lab.operators.map import check_concurrency
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
@@ -88,10 +87,7 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
         are_exceptions = all(isinstance(kind, type) and issubclass(kind, Exception) for kind in error_types)
         if not error_types or not are_exceptions:
             raise GraphError(f"{self!r}: errors must be an exception class or a tuple of them, not {errors!r}")
-        check_concurrency(self, concurrency)
-        if concurrency > 1 and not self.awaits:
-            raise GraphError(f"{self!r}: concurrency={concurrency} needs a coroutine function, not {f!r}")
-        self.concurrency = concurrency
+        self._set_concurrency(concurrency)
         self._attempts = attempts
         self._delay = delay
         self._backoff = float(backoff)

@@ -26,6 +26,7 @@ from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
+from streamweave_lab.operators.clocked.delay import with_times
 from streamweave_lab.operators.clocked.earliest_time import EarliestTime
 from streamweave_lab.operators.clocked.timers import TICK, WallTime
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
@@ -44,9 +45,8 @@ class _ClockStep(Step[T, T], HasTables, Divisible, WithStateViews):
     """A step that goes by the run's clock. It saves times of day, because another process may continue from them."""
 
     def _set_rate(self, seconds: Duration, key: Callable[[T], Hashable] | Names | None) -> None:
-        seconds = seconds_above_zero(self, "seconds", seconds)
+        self._seconds = seconds_above_zero(self, "seconds", seconds)
         key = picker(self, "key", key)
-        self._seconds = seconds
         self._key = key or no_key  # `no_key` gives all items the same key
 
     def opened(self) -> None:
@@ -239,12 +239,10 @@ class Debounce(_ClockStep[T], WaitsForItems):
     def _take(self, batch: Batch, now: float) -> None:
         """Make each item the held one of its key, due `seconds` after `now`."""
         due = now + self._seconds
-        times = batch.times
         held = self._held
         queue = self._due
         touch = self._key_table.toucher()  # None if no checkpoint tracks changes
-        for index, item in enumerate(batch.items):
-            time = times[index] if times else None
+        for item, time in with_times(batch):
             try:
                 key = self._key(item)
                 replaced = held.pop(key, None)

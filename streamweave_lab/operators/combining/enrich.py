@@ -368,23 +368,22 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         return find
 
     def _combined(self, item: Any, timed_row: tuple[float, Any] | None) -> Any:
-        """Return the result for an item. `timed_row` is `(event time, row)`, or None if the item has no row."""
+        """Return the result for an item. `timed_row` is `(event time, row)`, or None if the item has no row.
+
+        Raises: UnmatchedError if it has none, without `otherwise` or `flat=True`.
+        """
         if timed_row is not None:
             result = self._combine(item, timed_row[1])
         elif self._otherwise is not None:
             result = self._otherwise(item)
+        elif self._flat_rows:
+            result = self._flat_rows.row(item, None)
         else:
-            result = self._unmatched(item)
+            hint = "" if self._as_of else f"its row may still come; {_USE_LOOKUP}"
+            raise UnmatchedError(self.name, self._key(item), self._join_keys.mismatch or hint)  # why keys cannot match
         if type(result) is CoroutineType:
             check_value(self, "otherwise" if timed_row is None else "how", result)  # raises NotAwaitedError
         return result
-
-    def _unmatched(self, item: Any) -> Any:
-        """Return the flat row of an item without a table row. Raises: UnmatchedError without `flat=True`."""
-        if self._flat_rows:
-            return self._flat_rows.row(item, None)
-        hint = "" if self._as_of else f"its row may still come; {_USE_LOOKUP}"
-        raise UnmatchedError(self.name, self._key(item), self._join_keys.mismatch or hint)  # why keys cannot match
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""

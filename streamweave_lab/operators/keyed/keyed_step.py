@@ -127,8 +127,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         self, name: str, *, key: Callable[[I_contra], K] | Names, expire_after: Duration | None = None
     ) -> None:
         super().__init__(name)
-        key = picker(self, "key", key, needed=True)
-        self._key_of = key
+        self._key_of = picker(self, "key", key, needed=True)
         self._handed_out: dict[str, Any] = {}
         """The mutable values that the subclass has read or set last, by the name of their PerKey.
 

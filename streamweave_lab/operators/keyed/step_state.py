@@ -171,32 +171,28 @@ class KeyedStepState(ExpiringNode, HoldingNode):
             table.touch(used)
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        return _dealt_snapshots(states, deal, self._key_of)
-
-
-def _dealt_snapshots(states: Sequence[Any], deal: Deal, key_of: Callable[[Any], Any]) -> dict[int, Any]:
-    """Return a snapshot for each new shard of `deal`, made from the old shards' `states`. `key_of` takes an item."""
-    names = dict.fromkeys(name for state in states for name in state["values"])
-    values = {name: deal.dicts(state["values"].get(name, {}) for state in states) for name in names}
-    newest_clock = max((state["clock"] for state in states), key=itemgetter(1))
-    timeouts = [_timeouts_by(newest_clock, state) for state in states]
-    parts: dict[str, dict[int, Any]] = {
-        "timers": deal.lists((state["timers"] for state in states), key_of=itemgetter(1)),
-        "timeouts": deal.lists(timeouts, key_of=itemgetter(1)),
-        "waiting": deal.heaps((state["waiting"] for state in states), key_of=lambda entry: key_of(entry[2])),
-    }
-    if all("ages" in state for state in states):
-        parts["ages"] = dealt_ages([state["ages"] for state in states], deal)
-    frontier = min(state["frontier"] for state in states)  # so that the move makes no item late
-    return {
-        shard: {
-            "values": {name: values[name][shard] for name in names},
-            "clock": newest_clock,
-            "frontier": frontier,
-            **{entry: by_shard[shard] for entry, by_shard in parts.items()},
+        """Return a snapshot for each new shard of `deal`, made from the old shards' `states`."""
+        names = dict.fromkeys(name for state in states for name in state["values"])
+        values = {name: deal.dicts(state["values"].get(name, {}) for state in states) for name in names}
+        newest_clock = max((state["clock"] for state in states), key=itemgetter(1))
+        timeouts = [_timeouts_by(newest_clock, state) for state in states]
+        parts: dict[str, dict[int, Any]] = {
+            "timers": deal.lists((state["timers"] for state in states), key_of=itemgetter(1)),
+            "timeouts": deal.lists(timeouts, key_of=itemgetter(1)),
+            "waiting": deal.heaps((state["waiting"] for state in states), key_of=lambda entry: self._key_of(entry[2])),
         }
-        for shard in deal.shards
-    }
+        if all("ages" in state for state in states):
+            parts["ages"] = dealt_ages([state["ages"] for state in states], deal)
+        frontier = min(state["frontier"] for state in states)  # so that the move makes no item late
+        return {
+            shard: {
+                "values": {name: values[name][shard] for name in names},
+                "clock": newest_clock,
+                "frontier": frontier,
+                **{entry: by_shard[shard] for entry, by_shard in parts.items()},
+            }
+            for shard in deal.shards
+        }
 
 
 def _timeouts_by(clock: tuple[float, float], state: Any) -> list[tuple[float, Any]]:

@@ -14,10 +14,11 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
-from itertools import filterfalse, islice, takewhile
+from itertools import filterfalse, takewhile
 from typing import Any, Literal
 
 from streamweave_lab.graph.table_form import Form, in_form
+from streamweave_lab.operators.contents.slices import chunks_of
 
 Change = tuple[Literal["append", "update", "remove"], Sequence[Any]]
 """A kind of change, and the keys that it affects. An appended key comes last, also if it was there before."""
@@ -37,6 +38,9 @@ class Table(ABC):
 
     __slots__ = ("form", "save", "stored_as")
 
+    values: Any
+    """The plain dict or list on which the node works."""
+
     def __init__(self, form: Form, save: Callable[[Any], Any] | None) -> None:
         self.form: Form = form
         """How the table appears in a snapshot: as a dict, a list of pairs, a set of keys, and so on."""
@@ -44,8 +48,8 @@ class Table(ABC):
         self.stored_as: tuple[str, int] | None = None
         """Set by the engine: the name of the change log that has this table, and the table's number in it."""
 
-    @abstractmethod
-    def __len__(self) -> int: ...
+    def __len__(self) -> int:
+        return len(self.values)
 
     @property
     @abstractmethod
@@ -68,9 +72,9 @@ class Table(ABC):
     def forget_changes(self) -> None:
         """Stop tracking changes until `everything` is called."""
 
-    @abstractmethod
     def values_of(self, keys: Sequence[Any]) -> list[Any]:
         """Return the values for the keys of a Change, without copying them."""
+        return [*map(self.values.__getitem__, keys)]
 
     @abstractmethod
     def as_snapshot(self) -> Generator[None, None, Any]:
@@ -91,12 +95,9 @@ class KeyedTable(Table):
 
     def __init__(self, values: dict[Any, Any], form: Form = "dict", save: Callable[[Any], Any] | None = None) -> None:
         super().__init__(form, save)
-        self.values = values
+        self.values: dict[Any, Any] = values
         self.touched: _Keys | None = None
         """The keys that were used since the last checkpoint; None if the next one takes the table whole."""
-
-    def __len__(self) -> int:
-        return len(self.values)
 
     @property
     def notes_changes(self) -> bool:
@@ -156,8 +157,7 @@ class KeyedTable(Table):
     def everything(self) -> Iterator[Change]:
         """Yield all keys as appended, and start to collect touched keys."""
         self.touched = set()
-        remaining = iter(self.values)
-        while keys := [*islice(remaining, _KEYS_AT_ONCE)]:
+        for keys in chunks_of(self.values, _KEYS_AT_ONCE):
             yield "append", keys
 
     def changes(self) -> Iterator[Change] | None:
@@ -173,7 +173,7 @@ class KeyedTable(Table):
         # is read backwards, and reported in the dict's order.
         groups_from_end = []
         backwards = takewhile(touched.__contains__, reversed(values))
-        while keys := [*islice(backwards, _KEYS_AT_ONCE)]:
+        for keys in chunks_of(backwards, _KEYS_AT_ONCE):
             touched.difference_update(keys)
             groups_from_end.append(keys[::-1])
             yield "append", ()  # an empty change, only to allow a pause
@@ -187,10 +187,6 @@ class KeyedTable(Table):
         """Stop collecting touched keys."""
         self.touched = None
 
-    def values_of(self, keys: Sequence[Any]) -> list[Any]:
-        """Return the values of these keys."""
-        return [*map(self.values.__getitem__, keys)]
-
     def as_snapshot(self) -> Generator[None, None, Any]:
         """Return the entries in the table's `form`, with each value passed through `save` if there is one."""
         values = self.values
@@ -199,8 +195,7 @@ class KeyedTable(Table):
                 values = dict(values)
             return in_form(self.form, values)
         saved: dict[Any, Any] = {}
-        remaining = iter(values.items())
-        while entries := [*islice(remaining, SAVED_AT_ONCE)]:
+        for entries in chunks_of(values.items(), SAVED_AT_ONCE):
             saved.update([(key, save(value)) for key, value in entries])
             yield
         return in_form(self.form, saved)
@@ -213,14 +208,11 @@ class GrowingList(Table):
 
     def __init__(self, values: list[Any]) -> None:
         super().__init__(form="values", save=None)
-        self.values = values
+        self.values: list[Any] = values
         self._saved_length: int | None = None
         """The length at the last checkpoint; None if changes are not tracked."""
         self._last_saved: list[Any] = []
         """The last item at that time, in a list of one; empty if there was none."""
-
-    def __len__(self) -> int:
-        return len(self.values)
 
     @property
     def notes_changes(self) -> bool:
@@ -255,10 +247,6 @@ class GrowingList(Table):
         """Forget the length."""
         self._saved_length = None
         self._last_saved = []
-
-    def values_of(self, keys: Sequence[Any]) -> list[Any]:
-        """Return the items at these indexes."""
-        return [*map(self.values.__getitem__, keys)]
 
     def as_snapshot(self) -> Generator[None, None, Any]:
         """Return the list itself."""

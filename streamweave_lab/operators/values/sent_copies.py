@@ -7,8 +7,9 @@ its copies use up and its items refill. When that runs out, the node warns.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from re import Match, Pattern
 from threading import Lock, RLock
-from types import ModuleType
+from types import EllipsisType, ModuleType
 from typing import Any
 
 from streamweave_lab.graph.items.copying import copy_containers
@@ -23,7 +24,8 @@ _CREDIT_PER_COPY = 5000
 """Values up to this size are copied however often they are sent."""
 _CREDIT_PER_ITEM = 100
 """This pays for a node that collects many items, and sends them once."""
-_WITHOUT_DATA = (type(Lock()), type(RLock()), ModuleType)
+_WITHOUT_DATA = (type(Lock()), type(RLock()), ModuleType, Pattern, Match, EllipsisType, BaseException)
+"""Later nodes see no changes in these, so sharing them needs no warning."""
 
 
 class SentCopies:

@@ -54,16 +54,16 @@ class CountingState(WindowState):
         self._next_serial = 0
         """The serial number of the next pane. It tells a key's open pane from its earlier ones."""
         self._frontier = -inf
-        self._firsts: list[tuple[float, int, Any]] = []
-        """A heap of `(time of the first item, serial number, key)`. Entries of sent panes are removed lazily."""
-        self._changed: dict[Any, None] = {}
-        """The keys that have got items since the last early results, as an ordered set."""
 
     def _set_panes(self, panes: dict[Any, _OpenPane]) -> None:
         save = self.fold.save
         self._panes = panes
         # The same dict, wrapped so that a checkpoint can save only the touched keys.
         self._table = KeyedTable(panes, save=None if save is None else partial(_converted, save))
+        self._firsts: list[tuple[float, int, Any]] = []
+        """A heap of `(time of the first item, serial number, key)`. Entries of sent panes are removed lazily."""
+        self._changed: dict[Any, None] = {}
+        """The keys that have got items since the last early results, as an ordered set."""
 
     def take(self, batch: Batch) -> None:
         """Put each item into the pane of its key, and send the panes that are complete."""
@@ -133,8 +133,6 @@ class CountingState(WindowState):
         """Send the panes that are left, with fewer items."""
         panes = self._panes
         firsts = self._firsts
-        self._firsts = []
-        self._changed = {}
         self._set_panes({})
         self.send_in_turns(self._closing(panes, firsts), count=len(panes))
 

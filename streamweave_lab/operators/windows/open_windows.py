@@ -135,12 +135,10 @@ class EventTimeState(WindowState):
         self.windows.load(state, lambda panes: load_accumulators(self.fold, panes))
         for window in self.windows.unsent():
             self.node.holds += window.item_count
-            if isinstance(window.panes, TrackedAccumulators):
-                window.panes.changed = dict.fromkeys(window.panes)
 
     def keep_closed(self, promised: float) -> None:
         """Keep the windows closed that ended by `promised`."""
-        self.windows.keep_closed(promised)
+        self.windows.promised = promised
 
 
 class _ItemLists(Accumulators):
@@ -261,8 +259,12 @@ class OpenWindows:
         """The frontier at which `on_time` changes next."""
         self._around_watermark = math.inf, -math.inf
         """A cache for `had_ended`: the bounds of the window of the watermark that it saw last."""
-        self._promised = -math.inf
-        """After a resume, the frontier that the earlier run had promised downstream."""
+        self.promised = -math.inf
+        """After a resume, the frontier that the earlier run had promised downstream.
+
+        Windows that ended by then stay closed. Otherwise a greater lateness than before would open them again, empty,
+        and send results that lack items.
+        """
 
     def __len__(self) -> int:
         return len(self._windows)
@@ -277,8 +279,6 @@ class OpenWindows:
             window.touch(merged.panes)
             window.panes.update(merged.panes)
             window.item_count += merged.item_count
-            if isinstance(window.panes, TrackedAccumulators):
-                window.panes.changed.update(dict.fromkeys(merged.panes))
 
     def is_closed(self, instant: float) -> bool:
         """Return whether the last window of `instant` is closed, so that an item of that time is late.
@@ -384,18 +384,11 @@ class OpenWindows:
         if (ahead := self._ahead.pop(window.start, None)) is not None:
             window.panes.update({key: value for key, value in ahead.panes.items() if key not in window.panes})
 
-    def keep_closed(self, promised: float) -> None:
-        """After a resume, keep the windows closed that ended by `promised`, the frontier promised downstream before.
-
-        Otherwise a greater lateness than before would open them again, empty, and send results that lack items.
-        """
-        self._promised = promised
-
     def _accepts_nothing(self, start: float, end: float) -> bool:
         """Return whether a window is closed, by the frontier or because the run before a resume had closed it."""
         if self._closes_at(end) <= self.frontier:
             return True
-        return end <= self._promised and start not in self._windows
+        return end <= self.promised and start not in self._windows
 
     def _open(self, start: float, end: float) -> OpenWindow:
         window = self._windows.get(start)

@@ -106,8 +106,7 @@ class ProcessingTimeState(WindowState):
 
     def advanced(self, frontier: float) -> None:
         """Send the overdue windows before the frontier passes their results."""
-        if self._overdue:
-            self._send_overdue()
+        self._send_overdue()
 
     def finished(self) -> None:
         """Send the window as far as it has come."""
@@ -160,8 +159,6 @@ class ProcessingTimeState(WindowState):
         self._latest_event_time = latest
         self._item_count = items
         self._panes.update(load_accumulators(self.fold, panes))
-        if isinstance(self._panes, TrackedAccumulators):
-            self._panes.changed = dict.fromkeys(self._panes)
         if self._panes:
             self._set_wakeup()
 
@@ -178,8 +175,7 @@ class ProcessingTimeState(WindowState):
 
     def _send_if_over(self) -> bool:
         """Send the overdue windows, and the open one if its time is over. Return whether the open one was sent."""
-        if self._overdue:
-            self._send_overdue()
+        self._send_overdue()
         is_over = bool(self._panes) and self._wall_time.now() >= self._end - TICK  # a microsecond of tolerance
         if is_over:
             self._sent_until = max(self._sent_until, self._end)

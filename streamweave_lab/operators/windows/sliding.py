@@ -22,7 +22,6 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.contents.slices import chunks_of
 from streamweave_lab.operators.windows import dealing
-from streamweave_lab.operators.windows.late_rule import report_partly_late
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow, panes_of
 from streamweave_lab.operators.windows.sizes import Sliding
 
@@ -93,11 +92,6 @@ class SlidingState(EventTimeState):
                 self.resend(window, [k])
         self.note_partly_late([item for item, _ in partly_late], [time for _, time in partly_late])
         self.send_late(late)
-
-    def note_partly_late(self, items: Any, times: Any) -> None:
-        """Count and report items that are in their later windows only."""
-        self.partly_late += len(items)
-        report_partly_late(self.node, items, times)
 
     def restore(self, state: Any) -> None:
         """Continue with these windows. Raises: StateError if they are in slices."""

@@ -275,7 +275,6 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         self._key = key
         self._final = final
         self._early = early
-        self._row_layout = layout
         # With final=True, the lateness is a `wait` before each result. Otherwise a result is corrected for that long.
         self._options = WindowOptions(
             size=size,
@@ -301,7 +300,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         return Facts(
             reads=(Read(self._key, Use.KEY), *reads_of(how)),
             sends="values" if isinstance(how, Fold) and not may_keep_items(how) else "unknown",
-            columns=self._row_layout.names if self._row_layout else None,
+            columns=self._options.layout.names if self._options.layout else None,
             resends=self._options.resends,
             lineage="windows",
             waits_for=_WAITS_FOR.get(type(self._size), "frontier"),
@@ -388,8 +387,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
                 warn_of_split_result(self, self._size, times[0], promised)
         if self._state.row_maker:  # it makes the flat rows for a dict of folds
             self._state.row_maker.learn(items)
-        if self._early is not None and self._early_at is None:
-            self._set_early_wakeup()
+        self._set_early_wakeup()
 
     def _fields_needed(self) -> frozenset[str] | str:
         """Return the fields that it reads from columns, or a text that says why it needs rows."""
@@ -491,7 +489,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         if self._state.key_memory:
             self._state.key_memory.restore(state)
         self._resumed = True
-        if self._early is not None and self.holds:  # `holds` counts the items in open windows
+        if self.holds:  # `holds` counts the items in open windows
             self._set_early_wakeup()
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
@@ -501,13 +499,14 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
             if not is_same_size(state["size"], size):
                 return dict.fromkeys(deal.shards, state)  # `restore` refuses it, and says why
         # Each new shard gets all that the old ones have learned about the columns of results.
-        rows = {"rows": learned_by_all(state.get("rows") for state in states)} if self._row_layout else {}
+        rows = {"rows": learned_by_all(state.get("rows") for state in states)} if self._options.layout else {}
         open_by_shard = _STATE_CLASSES[type(self._size)].dealt([state["open"] for state in states], deal)
         memory_class = ClosedSessions if isinstance(self._size, Session) else QuietKeys
         memory = memory_class.dealt(states, deal)
         return {shard: {"size": size, "open": own, **rows, **memory[shard]} for shard, own in open_by_shard.items()}
 
     def _set_early_wakeup(self) -> None:
-        assert self._early is not None  # noqa: S101 - the callers have checked
-        self._early_at = self.clock.now() + self._early
-        self.wake_at(self._early_at)
+        """Set the timer for early results, if they are wanted and it is not set yet."""
+        if self._early is not None and self._early_at is None:
+            self._early_at = self.clock.now() + self._early
+            self.wake_at(self._early_at)

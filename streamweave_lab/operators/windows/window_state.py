@@ -37,6 +37,7 @@ from streamweave_lab.operators.values.sent_copies import SentCopies
 from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.key_memory import KeyMemory
+from streamweave_lab.operators.windows.late_rule import report_partly_late
 from streamweave_lab.operators.windows.quiet_keys import QuietKeys
 
 K = TypeVar("K", bound=Any)
@@ -232,6 +233,11 @@ class WindowState:
         """Send an item by the port `error`. If it has no event time, that is reported instead of `error`."""
         self.node.reject(item, NoEventTimeError(self.node.name) if time is None else error, time)
 
+    def note_partly_late(self, items: Any, times: Any) -> None:
+        """Count and report items that were too late for some of their windows, and are in the others."""
+        self.partly_late += len(items)
+        report_partly_late(self.node, items, times)
+
     def send_late(self, late: list[tuple[Any, float]]) -> None:
         """Send late items, if there are any, by the port `late`."""
         if late:
@@ -326,6 +332,11 @@ class TrackedAccumulators(Accumulators):
     def __setitem__(self, key: Any, value: Any) -> None:
         super().__setitem__(key, value)
         self.changed[key] = None
+
+    def update(self, panes: Any) -> None:  # type: ignore[override]  # it is only given dicts
+        """Add accumulators, such as restored ones. They count as changed."""
+        super().update(panes)
+        self.changed.update(dict.fromkeys(panes))
 
 
 def _append(items: list[Any], item: Any) -> list[Any]:

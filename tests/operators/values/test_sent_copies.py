@@ -1,6 +1,7 @@
 """A built-in node sends the value of that moment, whatever its class or size, or warns once."""
 
 import hashlib
+import re
 import threading
 from random import Random
 
@@ -128,3 +129,11 @@ def test_a_large_value_that_is_sent_seldom_needs_no_warning(monkeypatch):
     monkeypatch.setattr(sent_copies, "_MAX_CREDIT", 10_000)
     results, warned = run_of(Buffers("node", key=lambda _: 0), 450)
     assert ([*map(len, results)], warned) == ([150] * 3, [])
+
+
+@pytest.mark.parametrize("node", NODES)
+def test_parts_that_cannot_change_are_shared_without_a_warning(node):
+    make, value_of = NODES[node]
+    constants = [re.compile("a"), re.match("a", "a"), ...]
+    results, warned = run_of(make(learning(lambda: Ordinary(constants))), 3)
+    assert (value_of(results[0]).extra, warned) == (constants, [])

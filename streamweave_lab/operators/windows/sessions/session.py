@@ -35,7 +35,6 @@ from streamweave_lab.operators.values.exact_time import last_instant, plus
 from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.arrival_order import folds_by_arrival, warn_of_arrival_order
 from streamweave_lab.operators.windows.folds.folds import Fold
-from streamweave_lab.operators.windows.late_rule import report_partly_late
 from streamweave_lab.operators.windows.sessions.closed_sessions import ClosedSessions
 from streamweave_lab.operators.windows.sessions.folds import KEEP_NUMBERED, mergeable
 from streamweave_lab.operators.windows.sessions.session_list import (
@@ -107,16 +106,16 @@ class SessionState(WindowState):
         """Whether to warn of an item out of time order, because `sw.first` or `sw.last` goes by arrival."""
         self._promised = -inf
         """After a resume, the frontier that the earlier run had promised downstream."""
-        self._deadlines: list[tuple[float, int, Any]] = []
-        """A heap of `(deadline, serial number, key)`. Entries that differ from `_deadline_by_key` are outdated."""
-        self._deadline_by_key: dict[Any, float] = {}
-        """For each key, when one of its sessions next becomes due or closes."""
         self._changed: dict[int, Any] = {}
         """By serial number, the keys of the sessions that have changed since the last early results."""
 
     def _begin_empty(self) -> None:
         save = self.fold.save
         self._sessions: dict[Any, _Sessions] = {}
+        self._deadlines: list[tuple[float, int, Any]] = []
+        """A heap of `(deadline, serial number, key)`. Entries that differ from `_deadline_by_key` are outdated."""
+        self._deadline_by_key: dict[Any, float] = {}
+        """For each key, when one of its sessions next becomes due or closes."""
         self._table = KeyedTable(self._sessions, save=None if save is None else partial(_converted, save))
 
     def choose_fold(self, how: Any) -> tuple[Fold[Any, Any], MakeResult]:
@@ -161,8 +160,7 @@ class SessionState(WindowState):
             except user_failure() as error:
                 self.reject(item, error, time)
         if partly_late:
-            self.partly_late += len(partly_late)
-            report_partly_late(self.node, [item for item, _ in partly_late], [time for _, time in partly_late])
+            self.note_partly_late([item for item, _ in partly_late], [time for _, time in partly_late])
         self.send_late(late)
 
     def _has_missed_a_session(self, key: Any, time: float) -> bool:
@@ -344,8 +342,6 @@ class SessionState(WindowState):
     def finished(self) -> None:
         """Send every session that was not sent yet."""
         sessions, deadline_by_key, deadlines = self._sessions, self._deadline_by_key, self._deadlines
-        self._deadline_by_key = {}
-        self._deadlines = []
         self._begin_empty()
         freeing = free(deadline_by_key, deadlines)  # in small steps, so that the event loop is not blocked
         self.send_in_turns(chain(self._sending_due(_unsent(sessions)), freeing), count=len(sessions))
