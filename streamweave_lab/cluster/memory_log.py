@@ -13,8 +13,6 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from streamweave_lab.cluster.exchange import Reading
 from streamweave_lab.cluster.exchange.blocks import Block
-from streamweave_lab.cluster.moving import SavedRun, UnreadBlock, layout_of
-from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.shard.commit import Unread, readings_from
 from streamweave_lab.cluster.shard.writer import Commit, StaleShardError
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
@@ -37,16 +35,6 @@ class MemoryLog:
         """The unread blocks by edge and sender, and then by receiver."""
         self._stopped: dict[int, set[tuple[str, int]]] = {}
         """By run: pairs of an edge and a receiver that needs no more items on it."""
-
-    def saved(self, plan: SpreadPlan) -> SavedRun:
-        """Return what the shards of a plan have committed. That is consistent at any moment."""
-        blocks = [
-            UnreadBlock(edge, sender, receiver, block)
-            for (edge, sender), unread in self._blocks.items()
-            for receiver, pending in unread.items()
-            for block in pending
-        ]
-        return SavedRun(layout_of(plan), plan.shards, {shard: each for shard, (_, each) in self.newest.items()}, blocks)
 
     def take_over(self, shard: int) -> int:
         """Begin a new epoch of a shard: earlier runs of it can commit nothing any more."""

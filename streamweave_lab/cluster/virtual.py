@@ -19,7 +19,6 @@ from streamweave_lab.cluster.exchange import Outgoing, Send, wake_receives
 from streamweave_lab.cluster.exchange.blocks import encode_entries
 from streamweave_lab.cluster.exchange.flow import Credit
 from streamweave_lab.cluster.memory_log import MemoryLog
-from streamweave_lab.cluster.moving import is_settled
 from streamweave_lab.cluster.plan.hot_keys import hot_shards, summaries_of
 from streamweave_lab.cluster.plan.shard_graph import graph_of_shard
 from streamweave_lab.cluster.plan.spread import SpreadPlan, plan_spread
@@ -36,7 +35,6 @@ from streamweave_lab.engine.starting.calling_thread import run_here
 from streamweave_lab.engine.starting.run_to_end import raise_failure
 from streamweave_lab.engine.starting.start import open_shard
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
-from streamweave_lab.engine.step import SourceGate
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.values.tabular import from_run
 from streamweave_lab.status.diagnosis.trouble import trouble_of
@@ -52,8 +50,6 @@ _COMMIT_SECONDS = 0.5
 _EARLY_COMMIT_SECONDS = 0.1
 """The wait for a commit that is urgent, and between two looks at shards that are starting."""
 _CREDIT_INTERVAL_SECONDS = 0.25
-_SUSPEND_SECONDS = 3600.0
-"""The timeout of a suspend."""
 
 
 class ShardedRun:
@@ -199,29 +195,6 @@ class VirtualShards:
             await run.execution.over()
         return ShardedRun(self.plan, self.runs)
 
-    async def suspend(self, *, settle: bool = True) -> None:
-        """Suspend all shards, so that `run` returns. With `settle` they first finish the items between them."""
-        while any(run.lifecycle.state is State.STARTING for run in self._hosts):  # noqa: ASYNC110 - virtual time
-            await asyncio.sleep(self._every)
-        if settle:
-            await self._settle()
-        await asyncio.gather(*(run.suspend(_SUSPEND_SECONDS) for run in self._running()), return_exceptions=True)
-
-    async def _settle(self) -> None:
-        """Let in no more items, and have all shards commit until no item is on its way between two shards."""
-        for run in self._running():
-            for runner in run.core.sources:
-                if not runner.source.gives_marks:  # the sources that do are the ends of edges from other shards
-                    SourceGate(runner)  # making the gate closes it
-        while not self._is_over():
-            await asyncio.gather(*(run.checkpointer.take("demand") for run in self._running() if run.checkpointer))
-            if is_settled(self.log.saved(self.plan)):
-                return
-            await asyncio.sleep(self._every)
-
-    def _running(self) -> list[LocalRun]:
-        return [run for run in self.runs.values() if run.lifecycle.state is State.RUNNING]
-
     def stop(self) -> None:
         """Stop all shards now, so that `run` returns."""
         self._is_stopped = True
@@ -322,13 +295,10 @@ class VirtualShards:
     def _on_shard_ended(self, shard: int, run: LocalRun) -> None:
         del self._hosts[run]
         if run.failure is not None and run is self.runs[shard] and not _is_stale(run):
-            self._pause_all_cores()
+            # Busy shards must return to the loop. In virtual time their time slice never ends.
+            for other in self._hosts:
+                other.core.paused = True
         self._one_has_ended.set()
-
-    def _pause_all_cores(self) -> None:
-        """Make busy shards return to the loop. In virtual time their time slice never ends."""
-        for run in tuple(self._hosts):
-            run.core.paused = True
 
     def _last_commit(self, shard: int) -> Resume | None:
         if shard not in self.log.newest:

@@ -60,10 +60,8 @@ class Outgoing:
         """The number of the present run of the graph."""
         self.readings: dict[str, Reading] = {}
         """By edge. Replace it as a whole at each commit, before `drop`."""
-        self.adapting: set[str] = set()
-        """The edges without a fixed capacity, whose limit follows the speed of the receivers."""
         self.later_edges: set[str] = set()
-        """The edges between shards downstream of an `adapting` one. Their `readings` list all senders' blocks."""
+        """The edges between shards after one without a fixed capacity. Their `readings` list all senders' blocks."""
         self.credits: Callable[[], Mapping[str, Credit]] = dict
         """Returns by edge how many items the coordinator lets a sender have in flight.
 

@@ -8,14 +8,13 @@ Read `move.py` first.
 from streamweave_lab.cluster.moving.move import move_state
 from streamweave_lab.cluster.moving.node_state import misplaced_nodes
 from streamweave_lab.cluster.moving.saved import SavedRun, UnreadBlock, layout_of
-from streamweave_lab.cluster.moving.unread import UnsettledError, dropped_items, is_settled
+from streamweave_lab.cluster.moving.unread import UnsettledError, dropped_items
 
 __all__ = [
     "SavedRun",
     "UnreadBlock",
     "UnsettledError",
     "dropped_items",
-    "is_settled",
     "layout_of",
     "misplaced_nodes",
     "move_state",

@@ -74,11 +74,6 @@ def is_batch_entry(entry: UnreadEntry) -> bool:
     return len(entry) > 1
 
 
-def is_settled(saved: SavedRun) -> bool:
-    """Return whether no item is on its way between two shards. Then a move raises no UnsettledError."""
-    return all(next(_unread_items(saved, edge), None) is None for edge in _saved_edges(saved))
-
-
 def dropped_items(saved: SavedRun, graph: Graph) -> dict[str, int]:
     """Return by edge how many unread items are dropped, because `graph` lacks their branch."""
     old_edges = _saved_edges(saved)

@@ -79,10 +79,9 @@ def graph_of_shard(
         if source in own_nodes:
             default_capacity = None if adapts else DEFAULT_CAPACITY
             route = Route(shard, senders=len(plan.places[source]), capacity=edge.capacity or default_capacity)
-            if route.capacity is None:
-                if has_source:  # only a shard with a source can hold items back; others pass on what they get
-                    route = route._replace(later_edges=ahead[target].edges, later_hops=ahead[target].hops)
-                outgoing.adapting.add(name)  # the exchanges whose limit follows the speed of the receivers
+            # Only a shard with a source can hold items back; others pass on what they get.
+            if route.capacity is None and has_source:
+                route = route._replace(later_edges=ahead[target].edges, later_hops=ahead[target].hops)
                 outgoing.later_edges |= route.later_edges
             send = sends[f"{name}.send"] = _make_send(plan, each, route, outgoing, granularities[target])
             edges.append(Edge(edge.source, send.in_, edge.capacity))

@@ -9,7 +9,8 @@ from typing import Any, Literal
 
 import streamweave_lab as sw
 from streamweave_lab.clock import VirtualClock
-from streamweave_lab.cluster.moving import SavedRun, move_state
+from streamweave_lab.cluster.moving import SavedRun, UnreadBlock, layout_of, move_state
+from streamweave_lab.cluster.moving.unread import _saved_edges, _unread_items
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import MemoryLog, VirtualShards
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, Cut
@@ -18,6 +19,7 @@ from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.starting.start import open_shard
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
+from streamweave_lab.engine.step import SourceGate
 from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.state.store import Info
 
@@ -48,6 +50,51 @@ class _OneLoop(CheckpointWriter):
     def write(self, cut: Cut) -> Info:
         self.kept = dict(cut.snapshots)
         return Info(1, 0.0, 0, cut.reason, cut.epoch)
+
+
+def is_settled(saved: SavedRun) -> bool:
+    """Return whether no item is on its way between two shards. Then a move raises no UnsettledError."""
+    return all(next(_unread_items(saved, edge), None) is None for edge in _saved_edges(saved))
+
+
+class _Shards(VirtualShards):
+    def saved(self) -> SavedRun:
+        """Return what the shards have committed. That is consistent at any moment."""
+        blocks = [
+            UnreadBlock(edge, sender, receiver, block)
+            for (edge, sender), unread in self.log._blocks.items()
+            for receiver, pending in unread.items()
+            for block in pending
+        ]
+        return SavedRun(
+            layout_of(self.plan),
+            self.plan.shards,
+            {shard: each for shard, (_, each) in self.log.newest.items()},
+            blocks,
+        )
+
+    async def suspend(self, *, settle: bool = True) -> None:
+        """Suspend all shards, so that `run` returns. With `settle` they first finish the items between them."""
+        while any(run.lifecycle.state is State.STARTING for run in self._hosts):  # noqa: ASYNC110 - virtual time
+            await asyncio.sleep(self._every)
+        if settle:
+            await self._settle()
+        await asyncio.gather(*(run.suspend(_PATIENCE) for run in self._running()), return_exceptions=True)
+
+    async def _settle(self) -> None:
+        """Let in no more items, and have all shards commit until no item is on its way between two shards."""
+        for run in self._running():
+            for runner in run.core.sources:
+                if not runner.source.gives_marks:  # the sources that do are the ends of edges from other shards
+                    SourceGate(runner)  # making the gate closes it
+        while not self._is_over():
+            await asyncio.gather(*(run.checkpointer.take("demand") for run in self._running() if run.checkpointer))
+            if is_settled(self.saved()):
+                return
+            await asyncio.sleep(self._every)
+
+    def _running(self) -> list[sw.LocalRun]:
+        return [run for run in self.runs.values() if run.lifecycle.state is State.RUNNING]
 
 
 class Journey:
@@ -91,7 +138,7 @@ class Journey:
     async def _on_shards(self, graph: sw.Graph, stage: Stage) -> Any:
         plan = plan_spread(graph, stage.shards or 1)
         log = _log_continuing(self._moved(graph, plan), self._runs)
-        shards, loop = VirtualShards(plan, self._config, log, _COMMIT_SECONDS), asyncio.get_running_loop()
+        shards, loop = _Shards(plan, self._config, log, _COMMIT_SECONDS), asyncio.get_running_loop()
 
         def crash(number: int) -> None:
             shard = sorted(shards.runs)[number % len(shards.runs)]
@@ -112,7 +159,7 @@ class Journey:
         run = await shards.run()
         for each in (*timers, *([ending] if ending else ())):
             each.cancel()
-        self.saved = log.saved(plan)
+        self.saved = shards.saved()
         return run
 
 

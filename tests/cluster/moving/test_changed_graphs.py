@@ -11,12 +11,12 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors, operators
-from streamweave_lab.cluster.moving import UnsettledError, dropped_items, is_settled, move_state
+from streamweave_lab.cluster.moving import UnsettledError, dropped_items, move_state
 from streamweave_lab.cluster.moving.next_edges import next_edges
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.errors import StateError
 from streamweave_lab.status.progress import progress_of
-from tests.cluster.moving.stages import Journey, Stage
+from tests.cluster.moving.stages import Journey, Stage, is_settled
 
 POISON = 13
 
