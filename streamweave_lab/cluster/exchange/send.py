@@ -177,7 +177,6 @@ class Send(Sink[Any]):
             self._exact_from = -inf
             return
         self._pending_watermark = mark
-        self._newest_watermark = max(self._newest_watermark, mark.time)
         if self.keeps_times and self._route.senders > 1:  # the items of the others wait for it, so commit soon
             self._outgoing.note_items(self.edge, has_items=True)
         if mark.time >= self._exact_from:
@@ -222,7 +221,9 @@ class Send(Sink[Any]):
 
     def _with_watermarks(self, times: list[float]) -> list[Any]:
         """Return pairs of a time and the watermark before its item. It may have come alone, or with an earlier item."""
-        pairs, newest = [], self._newest_watermark
+        runner: Any = self._outbox  # it knows the last watermark that came alone, also from before a resume
+        newest = max(self._newest_watermark, runner.promised)
+        pairs = []
         for time in times:
             if (watermark := getattr(time, "watermark", newest)) > newest:
                 newest = watermark

@@ -86,7 +86,7 @@ class _Shards(VirtualShards):
         for run in self._running():
             for runner in run.core.sources:
                 if not runner.source.gives_marks:  # the sources that do are the ends of edges from other shards
-                    SourceGate(runner)  # making the gate closes it
+                    SourceGate(runner).shut()  # also takes back a turn that is due, in which no items mean the end
         while not self._is_over():
             await asyncio.gather(*(run.checkpointer.take("demand") for run in self._running() if run.checkpointer))
             if is_settled(self.saved()):

@@ -13,6 +13,8 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors
+from streamweave_lab.cluster.exchange.blocks import carried_by
+from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.testing import Drive, check_logic, run_interleaved
 from tests.cluster.moving.stages import Journey, Stage
 from tests.operators.keyed.one_at_a_time import (
@@ -245,6 +247,25 @@ def test_resumes_and_moves_to_other_shards_change_no_timer(before, seed):
     stages = [Stage(shards, dice.randrange(5, 20) / 100, "crash") for shards in (None, 2, 2, 3)]
     run = Journey().go(graph, *stages, Stage(None))
     assert results(run) == by_key(watched(model(from_source(rows, 2))))
+
+
+def test_a_resumed_shard_sends_its_items_behind_the_watermark_from_before_the_crash(monkeypatch):
+    commit, sent = MemoryLog.commit, {}
+
+    def noting(log, shard, epoch, what):
+        answer = commit(log, shard, epoch, what)
+        for edge, _, block in what.blocks:
+            for index, entry in enumerate(block.entries):
+                if edge.startswith("reads.") and (watermarks := carried_by(block.entries, index)):
+                    sent.update(zip((item["n"] for item in entry.items), watermarks, strict=True))
+        return answer
+
+    monkeypatch.setattr(MemoryLog, "commit", noting)
+    rows, reads = random_rows(1, many=40), ReadsFrontier("reads")
+    reads.spread = "anywhere"
+    graph = job(replay(rows, speed=300), PassesOn("first", key="key"), reads)
+    Journey().go(graph, *[Stage(2, 0.2, "crash")] * 3, Stage(2))
+    assert sent == dict(enumerate([-inf, *from_source(rows, 2)[1:-2:2]]))
 
 
 @pytest.mark.parametrize("kind", [Watchdog, InOrder])
