@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 import pytest
 from playwright.sync_api import expect
 
-from streamweave_lab.cli.commands.quickstart import TAG
+from streamweave_lab.jupyter.lab.quickstart import TAG
 from tests.browser.lab import REPOSITORY, Lab
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 from playwright.sync_api import expect
 
-from streamweave_lab.cli.commands.quickstart import TAG, find, place
+from streamweave_lab.jupyter.lab.quickstart import TAG, find, place
 from tests.browser.cells import items_in, open_tab
 from tests.browser.lab import Lab
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from streamweave_lab.cli.commands.quickstart import NAME, TAG, find, place
+from streamweave_lab.jupyter.lab.quickstart import NAME, TAG, find, place
 from tests.messages import wording
 
 

@@ -128,6 +128,3 @@ def counts(run: LocalRun) -> Iterator[str]:
         yield f"They left after their scheduled hour had closed: it waits {minutes:g} min (the lag)"
     if status.uptime > 0:
         yield f"{status.uptime:.1f} s, {rows / status.uptime:,.0f} rows per second"
-
-
-# Also exports the names with which tests find and copy the notebook.

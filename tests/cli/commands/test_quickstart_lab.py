@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Page, sync_playwright
 
-from streamweave_lab.cli.commands.quickstart import NAME, TAG, find
+from streamweave_lab.jupyter.lab.quickstart import NAME, TAG, find
 from tests.browser.lab import CHROMIUM, FLAGS
 from tests.cli.conftest import Start
 from tests.messages import mentions
