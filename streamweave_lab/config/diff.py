@@ -16,7 +16,7 @@ from pydantic import BaseModel
 from streamweave_lab.config.aliases import fields_of
 from streamweave_lab.config.fields import Leaf, is_live
 from streamweave_lab.config.layers import where_from
-from streamweave_lab.config.messages import short
+from streamweave_lab.config.messages import FieldProblem, short
 from streamweave_lab.config.model import Config, NoSettings, overridden_in, removed_settings
 from streamweave_lab.config.secrets import MASK, mask_secrets, same_value
 from streamweave_lab.config.tuning import AS_IN_THE_CODE, is_tuning, tuned_values
@@ -73,7 +73,7 @@ def plan(old: BaseModel, new: BaseModel) -> Plan:
         f"{name} is no longer set {where_from(source)}, so {_fallback(new, name)} is used"
         for name, source in removed.items()
     )
-    refused = tuple(_refusal(change, removed) for change in changes if not change.live)
+    refused = tuple(FieldProblem(_refusal(change, removed), change.field) for change in changes if not change.live)
     return Plan(changes, refused, (*removal_notes, *override_notes))
 
 

@@ -14,6 +14,7 @@ import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
+from itertools import zip_longest
 from math import isfinite
 from typing import Annotated, Any, Literal
 
@@ -23,7 +24,7 @@ from pydantic.json_schema import GenerateJsonSchema
 
 from streamweave_lab.config.aliases import fields_of
 from streamweave_lab.config.fields import Leaf, is_live, leaves, section
-from streamweave_lab.config.messages import short, unknown_key
+from streamweave_lab.config.messages import FieldProblem, field_of, short, unknown_key
 from streamweave_lab.config.model import Config, live_fields_of
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.config.tuning import number_or_text, tuned_values
@@ -126,23 +127,29 @@ def read_entries(form: Form, entered: Mapping[str, Any]) -> dict[str, Any]:
         if name not in setting_by_name:
             problems.append(unknown_key(name, list(setting_by_name), "given in the form"))
         elif setting_by_name[name].fixed:
-            problems.append(f"{name}: {setting_by_name[name].fixed}")
+            problems.append(FieldProblem(f"{name}: {setting_by_name[name].fixed}", name))
         else:
             try:
                 changes[name] = None if text is None else _parse_value(setting_by_name[name].kind, str(text))
             except (ValueError, RecursionError) as error:
-                problems.append(f'{name} = {short(text)}: must be JSON, such as 5, "a" or {{"a": [1]}}; {error}')
+                problems.append(
+                    FieldProblem(f'{name} = {short(text)}: must be JSON, such as 5, "a" or {{"a": [1]}}; {error}', name)
+                )
     if problems:
         raise ConfigError("the form", tuple(problems))
     return changes
 
 
-def problems_by_field(form: Form, problems: Iterable[str]) -> dict[str, list[str]]:
-    """Group the problems of a refused change by the field whose name they begin with. The others get the key ""."""
+def problems_by_field(form: Form, problems: Iterable[str], fields: Iterable[str] = ()) -> dict[str, list[str]]:
+    """Group the problems of a refused change by their fields in the form. The others get the key "".
+
+    The problems of a ConfigError carry their fields. A report lists them apart, in the same order: pass `fields`.
+    """
     by_field: dict[str, list[str]] = {}
-    for problem in problems:
+    for problem, listed in zip_longest(problems, fields, fillvalue=""):
+        path = f"{listed or field_of(problem)}."
         names = (setting.name for setting in form.settings)
-        subjects = (name for name in names if problem.startswith((f"{name}:", f"{name} = ", f"{name}.")))
+        subjects = (name for name in names if path.startswith(f"{name}."))
         # A problem says where the value came from, which is needless next to the input that it was typed in.
         by_field.setdefault(next(subjects, ""), []).append(problem.replace(", given at run time", ""))
     return by_field

@@ -33,7 +33,14 @@ from streamweave_lab.config.fields import (
     values_of,
     without_effect,
 )
-from streamweave_lab.config.messages import describe_errors, printable, short, unknown_key, without_secrets
+from streamweave_lab.config.messages import (
+    FieldProblem,
+    describe_errors,
+    printable,
+    short,
+    unknown_key,
+    without_secrets,
+)
 from streamweave_lab.config.migrations import Migration, migrate, version_problem
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.config.sources import (
@@ -164,7 +171,7 @@ class Layers:
         for name, value in layer.values.items():
             if name in self.aliases:  # an alias is still here only if its field is also set by its own name
                 twice = f"{printable(name)}: is another name of {self.aliases[name]}, which is set as well, {where}"
-                merged.problems.append(f"{twice}; use only one of them")
+                merged.problems.append(FieldProblem(f"{twice}; use only one of them", name))
                 continue
             if name in self.leaves or name in self._sections:
                 self._drop_values_replaced_by(name)
@@ -181,7 +188,9 @@ class Layers:
         if argument is None:
             return problem
         dotted_name = f"{section_of(self.model)}.NODE.{argument}"
-        return f"{problem}; the {argument} of a node is called {dotted_name}, or set with tune(NODE, {argument}=…)"
+        return FieldProblem(
+            f"{problem}; the {argument} of a node is called {dotted_name}, or set with tune(NODE, {argument}=…)", name
+        )
 
     def _drop_values_replaced_by(self, name: str) -> None:
         """Drop what conflicts with setting `name`: the fields inside it, and a None for a section around it."""
@@ -236,7 +245,7 @@ class Layers:
             try:
                 tuning[name] = checked_value(argument, value)
             except ValueError as error:
-                problems.append(f"{printable(name)} = {short(value)}: {error}, {where}")
+                problems.append(FieldProblem(f"{printable(name)} = {short(value)}: {error}, {where}", name))
         return tuning
 
     def _describe_failure(self, error: BaseException) -> str:

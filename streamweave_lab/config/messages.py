@@ -7,7 +7,8 @@ rule that it breaks, its source, and a hint if there is one:
 
 No sentence may show a secret. A "leaf" is a field with a value, as opposed to a section, which is a nested model.
 Problems travel as plain texts in `ConfigError.problems`. Two subclasses of `str` mark the problems that are not the
-fault of the values, so that a command can report these differently.
+fault of the values, so that a command can report these differently. A third carries the name of the
+field, so that a form can show the problem beside its input.
 """
 
 from __future__ import annotations
@@ -38,6 +39,23 @@ class TransientProblem(str):
     __slots__ = ()
 
 
+class FieldProblem(str):
+    """A sentence about one field, whose dotted name is `field`. That may lead into the value, as "hosts.0" does."""
+
+    field: str
+
+    def __new__(cls, sentence: str, field: str = "") -> FieldProblem:
+        """Make the sentence. Pickle passes no `field`, and sets it afterwards."""
+        problem = super().__new__(cls, sentence)
+        problem.field = field
+        return problem
+
+
+def field_of(problem: str) -> str:
+    """Return the dotted name of the field that a problem is about; "" if it carries none."""
+    return problem.field if isinstance(problem, FieldProblem) else ""
+
+
 def all_transient(problems: Iterable[str]) -> bool:
     """Return whether all problems may pass by themselves."""
     return all(isinstance(problem, TransientProblem) for problem in problems)
@@ -51,7 +69,7 @@ def describe_errors(
     `place(field)` says where a value came from, such as "in plant.toml", or returns "".
     """
     leaf_by_name = {leaf.name: leaf for leaf in leaves(model)}
-    # A value of a union breaks one rule for each alternative. These share a sentence, so group by (subject, where).
+    # A value of a union breaks one rule for each alternative. These share a sentence, so group by (name, subject).
     rules_by_key: dict[tuple[str, str], list[str]] = {}
     hint_by_key: dict[tuple[str, str], str] = {}
     for problem in error.errors(include_url=False):
@@ -59,23 +77,25 @@ def describe_errors(
         if problem["type"] == "missing" and name in not_missing:
             continue
         subject = f"{printable(name)}{value_text}: " if name else ""
-        where = place(name)
-        rules_by_key.setdefault((subject, where), []).append(rule)
+        rules_by_key.setdefault((name, subject), []).append(rule)
         leaf = leaf_by_name.get(name)
         if leaf and not leaf.holds_secret:  # a hint may quote the value
-            hint_by_key[subject, where] = value_hint(problem["type"], problem["input"], leaf.info.annotation, where)
+            hint_by_key[name, subject] = value_hint(
+                problem["type"], problem["input"], leaf.info.annotation, place(name)
+            )
     sentences = []
-    for (subject, where), rules in rules_by_key.items():
+    for (name, subject), rules in rules_by_key.items():
+        where = place(name)
         distinct_rules = " or ".join(dict.fromkeys(rules))
         source = f", {where}" if where else ""
-        hint = hint_by_key.get((subject, where), "")
-        sentences.append(f"{subject}{distinct_rules}{source}{hint}")
+        hint = hint_by_key.get((name, subject), "")
+        sentences.append(FieldProblem(f"{subject}{distinct_rules}{source}{hint}", name))
     return tuple(sentences)
 
 
 def unknown_key(name: str, known: list[str], where: str) -> str:
     """Return the sentence about a key that is not a field."""
-    return f"{printable(name)}: is not a known setting, {where}; {nearest(name, known)}"
+    return FieldProblem(f"{printable(name)}: is not a known setting, {where}; {nearest(name, known)}", name)
 
 
 def nearest(name: str, known: list[str]) -> str:
@@ -107,7 +127,10 @@ def without_secrets(problems: tuple[str, ...], values: Mapping[str, Any], model:
             text = text.get_secret_value()
         if leaf.secret and isinstance(text, str) and text:
             # The second replacement is for the secret as `repr` escapes it, without the quotes.
-            problems = tuple(problem.replace(text, MASK).replace(repr(text)[1:-1], MASK) for problem in problems)
+            problems = tuple(
+                FieldProblem(problem.replace(text, MASK).replace(repr(text)[1:-1], MASK), field_of(problem))
+                for problem in problems
+            )
     return problems
 
 

@@ -94,3 +94,5 @@ class Reloaded:
     """For how many seconds the run was watched after the change."""
     notes: tuple[str, ...] = ()
     """Further remarks, such as a secret that was not restored."""
+    refused_fields: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    """If values were refused: for each sentence of `refused`, the dotted name of its field, or "" if it has none."""

@@ -63,8 +63,11 @@ _STATE_AFTER_EVENT = {
 }
 _PRINTED_REFUSAL = "printed"
 """The made-up event name of a plain line that matches `_REFUSAL_PATTERN`."""
-_REFUSAL_PATTERN = re.compile(r"(^|\s)(streamweave-lab: (?!SIG)|Usage: streamweave-lab run ).*")
-"""`streamweave-lab run` prints this, and logs no event, if it has no store or its options are wrong."""
+_REFUSAL_PATTERN = re.compile(r"(^|\s)(streamweave-lab: (?!SIG[A-Z]+ came )|Usage: streamweave-lab run ).*")
+"""`streamweave-lab run` prints this, and logs no event, if it has no store or its options are wrong.
+
+No event can replace it: the log's options may be the wrong ones, and a JSON line would show on stderr too.
+"""
 
 
 @dataclass(frozen=True)

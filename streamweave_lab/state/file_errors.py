@@ -156,6 +156,11 @@ def is_disk_full(error: BaseException | None) -> bool:
 
 def stated_code(error: BaseException) -> str | None:
     """Return the `ProblemCode` that an error states itself: it was raised with it, or its number stands for it."""
+    # PostgreSQL has no number for these. It calls them internal errors, and quotes the system's text.
+    if getattr(error, "sqlstate", None) == "XX000" and re.search(
+        "quota exceeded|file too large", str(error), re.IGNORECASE
+    ):
+        return "disk_full"
     for code, (errnos, sqlite_codes, sqlstates) in _PROBLEMS.items():
         if (
             getattr(error, "errno", None) in errnos

@@ -83,7 +83,7 @@ class NeverAnsweredError(StateError):
 
 
 def problem_code(error: BaseException) -> str:
-    """Return the `ProblemCode` of an error. Its class, its number and its causes decide, and its words do not."""
+    """Return the `ProblemCode` of an error. Its class, its number and its causes decide, and our words do not."""
     with suppress(Exception):  # the attributes of a user's error may raise
         if code := next(filter(None, map(stated_code, causes_of(error))), None):
             return code

@@ -109,6 +109,11 @@ def event_code(event: str, message: str) -> str | None:
     return code if re.search(words, message) else None
 
 
+def refused_fields(refused: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the field with which each sentence of a refused change begins, or "", for a report that lists none."""
+    return tuple(_groups(r"^(?P<field>tune_*\..+?|\S+?)(: | = )", each).get("field", "") for each in refused)
+
+
 def is_not_writable(message: str) -> bool:
     """Return whether a message names a lack of permission. Users' copies of an older runbook call this."""
     return bool(re.search(_WORDS_BY_CODE["not_writable"], message, re.IGNORECASE))

@@ -1,5 +1,7 @@
 """A configuration as a form, and what is entered in it."""
 
+import asyncio
+import pickle
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import timedelta
@@ -9,11 +11,14 @@ from pathlib import Path
 from typing import Annotated, Any, Literal
 
 import pytest
-from pydantic import AfterValidator, BaseModel, Field, PositiveInt, SecretStr, create_model
+from pydantic import AfterValidator, BaseModel, Field, PositiveInt, SecretStr, create_model, model_validator
 
 import streamweave_lab as sw
 from streamweave_lab.config.form import form_of, problems_by_field, read_entries
 from streamweave_lab.errors import ConfigError
+from streamweave_lab.http.client import decoding
+from streamweave_lab.http.problems import to_jsonable
+from streamweave_lab.testing.loop import run_virtual
 from tests.jupyter.plant import SECRET, Output, Plant
 
 
@@ -85,3 +90,63 @@ def test_each_wrong_entry_is_named_at_its_field():
         read_entries(form, {"weights": "{a", "lines": "3", "output.key": SECRET, "limt": "1"})
     assert list(problems_by_field(form, caught.value.problems)) == ["weights", "lines", "output.key", ""]
     assert SECRET not in str(caught.value)
+
+
+class Limits(sw.Config):
+    limit: int = sw.live(5, ge=0)
+    sizes: tuple[int, ...] = sw.live((1,))
+    lines: int = 1
+    key: SecretStr = SecretStr(SECRET)
+
+    @model_validator(mode="after")
+    def check(self):
+        if not self.sizes:
+            raise ValueError("limit: needs sizes")
+        return self
+
+
+@pytest.mark.parametrize(("changes", "field"), [({"sizes": ()}, ""), ({"limit": -1, "key": "limit"}, "limit")])
+def test_the_words_of_a_problem_do_not_decide_its_place(changes, field):
+    report = refusal_of(changes)
+    assert list(problems_by_field(form_of(Limits()), report.refused, report.refused_fields)) == [field]
+
+
+def refusal_of(changes):
+    async def main():
+        rows = sw.Replay("rows", [{"at": 0}, {"at": 1000}], time="at", speed=1)
+        valid = sw.Filter("valid", sw.col("at") > 1 / sw.setting("limit", 5, le=9))
+        run = sw.Graph("shop", rows >> valid >> sw.Count("out")).start(Limits())
+        await asyncio.sleep(1)
+        report = await run.configure(changes)
+        await run.stop()
+        return report
+
+    return run_virtual(main())
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "field"),
+    [
+        ("limit", -1, "limit"),
+        ("limit", 0, "limit"),
+        ("limit", 10, "limit"),
+        ("sizes", ["x"], "sizes.0"),
+        ("lines", 2, "lines"),
+        ("tune.rows.lag", -1, "tune.rows.lag"),
+        ("tune.out.lag", 1, "tune.out.lag"),
+    ],
+)
+def test_a_refusal_names_its_field_also_over_http_and_from_an_older_release(name, value, field):
+    report = refusal_of({name: value})
+    assert [*map(type, report.refused)] == [str]
+    answer = to_jsonable(report)
+    assert decoding.report("configure", answer).refused_fields == (field,)
+    del answer["refused_fields"]
+    assert decoding.report("configure", answer).refused_fields == (field,)
+
+
+def test_a_problem_keeps_its_field_in_a_pickle():
+    form = form_of(Limits())
+    with pytest.raises(ConfigError) as caught:
+        read_entries(form, {"lines": "3"})
+    assert list(problems_by_field(form, pickle.loads(pickle.dumps(caught.value.problems)))) == ["lines"]

@@ -29,6 +29,7 @@ from streamweave_lab.actor import actor
 from streamweave_lab.clock import Clock, VirtualClock
 from streamweave_lab.config.diff import Change, Plan, plan, plan_change
 from streamweave_lab.config.history import History, Outcome, Version, changed_secrets
+from streamweave_lab.config.messages import field_of
 from streamweave_lab.config.model import Config, NoSettings, files_of, has_same_fields
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events.event_log import Events
@@ -446,7 +447,13 @@ class Changes:
         self._target.tell("config.rejected" if is_wrong else "config.not_applied", "; ".join(reasons), "warning")
         version = proposed or self._history_entry("refused", None, changes=changes)
         await self._add_to_history(replace(version, outcome="refused", version=None, notes=(*version.notes, *reasons)))
-        return Reloaded(applied=False, version=run.reloads.version, changes=changes, refused=reasons)
+        return Reloaded(
+            applied=False,
+            version=run.reloads.version,
+            changes=changes,
+            refused=tuple(map(str, reasons)),
+            refused_fields=tuple(map(field_of, reasons)),
+        )
 
     async def _add_to_history(self, version: Version, config: Config | None = None) -> None:
         """Add a version to the history, and to the journal if there is one. If that fails, the change continues."""

@@ -14,7 +14,7 @@ from os import PathLike
 from streamweave_lab.config.asked_class import class_of_nodes
 from streamweave_lab.config.diff import Change, Plan
 from streamweave_lab.config.layers import where_from
-from streamweave_lab.config.messages import nearest, printable
+from streamweave_lab.config.messages import FieldProblem, nearest, printable
 from streamweave_lab.config.model import Config, respelt
 from streamweave_lab.config.tuning import (
     AS_IN_THE_CODE,
@@ -120,17 +120,18 @@ def _tuning_problems(graph: Graph, config: Config) -> Iterator[str]:
         where = where_from(sources[name])
         if node not in graph.nodes:
             hint = nearest(node, list(tunable)) if tunable else _what_can_change(tunable)
-            yield f"{printable(name)}: there is no node {printable(node)!r}, {where}; {hint}"
+            why = f"there is no node {printable(node)!r}, {where}; {hint}"
         elif argument in sources:
-            yield f"{printable(name)}: {argument} is a setting, {where}; change it with configure({argument}=…)"
+            why = f"{argument} is a setting, {where}; change it with configure({argument}=…)"
         elif other_way := graph[node]._how_to_change(argument):
-            yield f"{printable(name)}: cannot be tuned, {where}; {other_way}"
+            why = f"cannot be tuned, {where}; {other_way}"
         elif node not in tunable:
             can_change = f"{node} can change no argument during a run; {_what_can_change(tunable)}"
-            yield f"{printable(name)}: cannot be tuned, {where}; {can_change}; {_REMEDY}"
+            why = f"cannot be tuned, {where}; {can_change}; {_REMEDY}"
         else:
             can_change = f"during a run {node} can change only {', '.join(tunable[node])}"
-            yield f"{printable(name)}: cannot be tuned, {where}; {can_change}; {_REMEDY}"
+            why = f"cannot be tuned, {where}; {can_change}; {_REMEDY}"
+        yield FieldProblem(f"{printable(name)}: {why}", name)
     if len(wrong) > _MOST_PROBLEMS:
         yield f"{len(wrong) - _MOST_PROBLEMS:,} more cannot be tuned either"
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from streamweave_lab.config.fields import leaves
-from streamweave_lab.config.messages import nearest
+from streamweave_lab.config.messages import FieldProblem, nearest
 from streamweave_lab.config.model import Config
 from streamweave_lab.graph.fields.settings import problems_with, settings_of, values_in
 from streamweave_lab.graph.graph import Graph
@@ -43,9 +43,10 @@ def conversion_problems(graph: Graph, present: Config, new: Config) -> Iterator[
             was_converted = old_uses[source_name].needs_values(column)
             if uses.needs_values(column) != was_converted and source._keeps_text(column) is None:
                 reads = "converts the texts in" if was_converted else "keeps the texts in"
-                yield (
+                yield FieldProblem(
                     f"{', '.join(changed)}: {source_name} {reads} its column {show(column, 80)}, which the new value "
-                    f"would change; give a value of the same kind as before, or give {source_name} types="
+                    f"would change; give a value of the same kind as before, or give {source_name} types=",
+                    changed[0] if len(changed) == 1 else "",
                 )
 
 
@@ -56,12 +57,14 @@ def _field_problems(graph: Graph, config: Config) -> Iterator[str]:
     for name in graph._declarations:
         user = next(node.name for node in graph if any(each.name == name for each in settings_of(node)))
         if name not in leaf_by_name:
-            yield (
+            yield FieldProblem(
                 f"{name}: {user} has this setting, but {class_name} has no such field with a value; "
-                f"declare it there with sw.live(…), or change the name; {nearest(name, list(leaf_by_name))}"
+                f"declare it there with sw.live(…), or change the name; {nearest(name, list(leaf_by_name))}",
+                name,
             )
         elif leaf_by_name[name].holds_secret:
-            yield (
+            yield FieldProblem(
                 f"{name}: is a secret, which the expression of {user} could show in items and messages; "
-                f"read it in a function with config={class_name}"
+                f"read it in a function with config={class_name}",
+                name,
             )

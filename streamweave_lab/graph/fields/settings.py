@@ -17,6 +17,7 @@ from functools import reduce
 from typing import TYPE_CHECKING, Any, cast, get_args
 
 from streamweave_lab.config.fields import leaves
+from streamweave_lab.config.messages import FieldProblem
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.graph.fields.declarations import CONSTANT_TYPES, LISTS, Declaration, declared, why_no_constant
@@ -211,13 +212,16 @@ def _choices(place: Expression, values: Values) -> Expression:
 def _calculated(origin: Expression, with_values: Expression, values: Values) -> Expression:
     """Return the constant that a part without fields comes to. Python too calculates `2 * 5` before it compares."""
     given = ", ".join(dict.fromkeys(f"{each.name} = {show(values[each.name], 60)}" for each in origin._settings))
+    first = next(each.name for each in origin._settings)
     try:
         value = with_values.function(None)
     except (ArithmeticError, TypeError, ValueError, LookupError) as error:
         reason = str(error).partition("; ")[0].removeprefix(f"{origin}: ")  # its remedy is about items
-        raise ConfigError("settings", (f"{given}: {origin} cannot be calculated: {reason}",)) from None
+        raise ConfigError(
+            "settings", (FieldProblem(f"{given}: {origin} cannot be calculated: {reason}", first),)
+        ) from None
     if value is None:
-        raise ConfigError("settings", (f"{given}: {origin} has no value then",))
+        raise ConfigError("settings", (FieldProblem(f"{given}: {origin} has no value then", first),))
     return Expression("value", value, origin)
 
 
@@ -225,7 +229,7 @@ def _value_of(declaration: Declaration, values: Values) -> Any:
     if declaration.name not in values:
         name = declaration.name
         remedy = f"give it a default, as in sw.setting({name!r}, 0), or give a configuration with this field"
-        raise ConfigError("settings", (f"{name}: has no value; {remedy}",))
+        raise ConfigError("settings", (FieldProblem(f"{name}: has no value; {remedy}", name),))
     return values[declaration.name]
 
 
@@ -235,4 +239,4 @@ def _unfit(declaration: Declaration, value: Any, rule: str) -> ConfigError:
     members = value if isinstance(value, LISTS) else [value]
     is_plain = all(each is None or not why_no_constant(each) for each in members)
     subject = f" = {show(shown, 60)}:" if is_plain else f": is a {type(value).__name__}, but"
-    return ConfigError("settings", (f"{declaration.name}{subject} {rule}",))
+    return ConfigError("settings", (FieldProblem(f"{declaration.name}{subject} {rule}", declaration.name),))

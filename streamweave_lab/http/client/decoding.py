@@ -16,7 +16,7 @@ from pydantic import SecretBytes, SecretStr, ValidationError
 
 from streamweave_lab.config.history import History, Version
 from streamweave_lab.engine.questions.base import adapter
-from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
+from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.verbs.table import VERBS
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RemoteError, StateError, UnreachableError
 from streamweave_lab.http.client.client import RefusedRequest
@@ -24,7 +24,7 @@ from streamweave_lab.installation import VERSION
 from streamweave_lab.recording.past import Past
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import Loss
-from streamweave_lab.status.older import completed
+from streamweave_lab.status.older import completed, refused_fields
 
 T = TypeVar("T")
 
@@ -45,6 +45,8 @@ def report(verb: str, result: Any) -> Any:
         # Each becomes a Loss with the cause "end".
         losses = tuple(Loss(place, "end", count) for place, count in decoded.dropped.items() if count)
         return replace(decoded, losses=losses)
+    if isinstance(decoded, Reloaded) and "refused_fields" not in result:
+        return replace(decoded, refused_fields=refused_fields(decoded.refused))
     return decoded
 
 

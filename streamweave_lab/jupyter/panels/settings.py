@@ -124,7 +124,7 @@ def _outcome(form: Form, report: Reloaded) -> dict[str, Any]:
     elif report.epoch is not None:  # the change was sent into the graph, but did not succeed
         outcome = "failed"
     else:
-        return {"stage": "refused", "problems": problems_by_field(form, report.refused)}
+        return {"stage": "refused", "problems": problems_by_field(form, report.refused, report.refused_fields)}
     return {
         "stage": "done",
         "outcome": outcome,

@@ -375,7 +375,12 @@ def test_an_end_is_planned_only_if_the_last_process_says_so(events, has_ended, k
 
 
 @pytest.mark.parametrize(
-    "line", ["streamweave-lab: app.py: no such file", "Usage: streamweave-lab run [OPTIONS] GRAPH"]
+    "line",
+    [
+        "streamweave-lab: app.py: no such file",
+        "streamweave-lab: SIGNALS.py: no such file",
+        "Usage: streamweave-lab run [OPTIONS] GRAPH",
+    ],
 )
 def test_a_refusal_that_is_only_printed_is_no_planned_end(line):
     planned = log_of((9, "run.started"), (8, "run.drained"))

@@ -230,3 +230,13 @@ def test_ends_and_events_in_an_older_record_are_read_from_their_sentences():
     }
     event = Entry.of(EVENT, NOW, stall).value(EventStatus)
     assert (event.subject, event.seconds) == ("a", 2.5)
+
+
+@pytest.mark.parametrize(
+    ("why", "code"), [("Disk quota exceeded", "disk_full"), ("File too large", "disk_full"), ("Bad address", "other")]
+)
+def test_a_quota_of_postgres_is_a_full_disk_although_it_comes_as_an_internal_error(why, code):
+    errors = pytest.importorskip("psycopg.errors")
+    text = f'could not extend file "base/5/16384": {why}'
+    assert problem_code(errors.lookup("XX000")(text)) == code
+    assert problem_code(errors.UniqueViolation(text)) == "other"
