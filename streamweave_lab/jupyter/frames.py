@@ -22,7 +22,7 @@ from streamweave_lab.showing import show
 from streamweave_lab.status.counters import DECLARED
 from streamweave_lab.status.diagnosis.conditions import sentences_on
 from streamweave_lab.status.diagnosis.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
-from streamweave_lab.status.document import shards_text
+from streamweave_lab.status.document import ConfigStatus, EventStatus, Status, WorkAhead, shards_text
 from streamweave_lab.status.ending import ending
 from streamweave_lab.status.findings import change_of, enough_seconds
 from streamweave_lab.status.lag import longest_wait
@@ -32,8 +32,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from streamweave_lab.engine.readings.summary import Summary
-    from streamweave_lab.status.counters import DECLARED
-from streamweave_lab.status.document import ConfigStatus, EventStatus, Status, WorkAhead
 
 EVENTS_KEPT = 200
 

@@ -17,16 +17,13 @@ from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, Tone, draw_html_image
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.advice import advice_in
-from streamweave_lab.status.document import shards_text
-from streamweave_lab.status.ending import ENDED, KILLED, ending
+from streamweave_lab.status.document import NodeStatus, Status, item_count, shards_text
+from streamweave_lab.status.ending import ENDED, KILLED, Ending, ending
 from streamweave_lab.status.findings import EDITED, edit_findings, findings, guarantee_findings, marks, server_findings
 from streamweave_lab.status.losses import with_advice
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
-
-    from streamweave_lab.status.document import NodeStatus, Status
-    from streamweave_lab.status.ending import Ending
 
 
 # Inline styles, because a page that does not trust a notebook removes all others. They suit light and dark pages.
@@ -128,8 +125,7 @@ def _tone(node: NodeStatus, status: Status) -> Tone:
 
 def _caption(node: NodeStatus) -> str:
     """Return how many items a source has sent, or another node has received, such as "3 items"."""
-    items = sum((node.items_out if node.role == "source" else node.items_in).values())
-    return how_many(items, "item")
+    return how_many(item_count(node), "item")
 
 
 def _title(status: Status, end: Ending | None) -> str:

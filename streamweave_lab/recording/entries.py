@@ -24,6 +24,7 @@ import msgspec
 from pydantic import TypeAdapter
 
 from streamweave_lab.state.lease import file_name_for
+from streamweave_lab.state.record_storage import RecordStorage
 from streamweave_lab.status.older import completed
 from streamweave_lab.status.run_end import RunEnd
 
@@ -115,6 +116,12 @@ def unpack_entries(data: bytes) -> tuple[list[Entry], int]:
         else:
             start = data.find(_MAGIC, start + 1)  # the length cannot be trusted either
     return entries, len(data) - intact_bytes
+
+
+def read_entries(storage: RecordStorage, name: str) -> list[Entry]:
+    """Return the intact entries in a file of the record; none if it is gone."""
+    entries, _damaged_bytes = unpack_entries(storage.read(name) or b"")
+    return entries
 
 
 def last_heartbeat(entries: Sequence[Entry]) -> RunEnd | None:

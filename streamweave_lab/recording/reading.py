@@ -30,6 +30,7 @@ from streamweave_lab.recording.entries import (
     Entry,
     Segment,
     last_heartbeat,
+    read_entries,
     segments_in,
     unpack_entries,
 )
@@ -43,7 +44,7 @@ from streamweave_lab.state.lease import is_recent, process_identity
 from streamweave_lab.state.record_storage import RecordStorage, record_storage_of
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import EventStatus, Status
-from streamweave_lab.status.run_end import RunEnd
+from streamweave_lab.status.run_end import RunEnd, as_killed
 
 _EVENTS_IN_STATUS = 200
 """The most events that one Status lists."""
@@ -262,7 +263,7 @@ def read_from_storage(storage: RecordStorage, graph: str | None) -> Record:
     file_name = next(iter(segments)).key  # the graph's name as it is written in file names
     name = graph or next(recorded_names, file_name)
     since = runs[-1].end.heard_at or 0.0  # when the last run ended, or last wrote
-    starts = (_as_killed(start) for start in starts_in(storage, name).values() if (start.started_at or 0.0) > since)
+    starts = (as_killed(start) for start in starts_in(storage, name).values() if (start.started_at or 0.0) > since)
     return Record(name, str(storage), tuple(runs), tuple(problems), tuple(starts))
 
 
@@ -296,18 +297,13 @@ def _list_segments(storage: RecordStorage, graph: str | None) -> list[Segment]:
 
 def _read_graph_name(storage: RecordStorage, segment: Segment) -> str:
     """Return the graph's name from a heartbeat in the segment, or else its form in the file name."""
-    entries, _damaged_bytes = unpack_entries(storage.read(segment.name) or b"")
-    end = last_heartbeat(entries)
+    end = last_heartbeat(read_entries(storage, segment.name))
     return end.graph if end else segment.key
 
 
 def _make_run(number: int, entries: Sequence[Entry]) -> RecordedRun:
     end = last_heartbeat(entries) or RunEnd("unknown", number=number, heard_at=entries[-1].at)
-    return RecordedRun(entries, _as_killed(end))
-
-
-def _as_killed(end: RunEnd) -> RunEnd:
-    return replace(end, how="killed") if end.how == "running" else end
+    return RecordedRun(entries, as_killed(end))
 
 
 def holder_of(store: Store, graph: str) -> StoreHeldError | None:

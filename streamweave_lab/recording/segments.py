@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import replace
 
 from streamweave_lab.recording.entries import (
     EVENT,
@@ -21,13 +20,13 @@ from streamweave_lab.recording.entries import (
     Segment,
     last_heartbeat,
     pack_entries,
+    read_entries,
     segments_in,
-    unpack_entries,
 )
 from streamweave_lab.recording.starts import starts_in
 from streamweave_lab.state.lease import file_name_for
 from streamweave_lab.state.record_storage import RecordStorage
-from streamweave_lab.status.run_end import RunEnd
+from streamweave_lab.status.run_end import RunEnd, as_killed
 
 MAX_RUNS = 200
 FIRST_OF_LOOP = 3
@@ -119,7 +118,10 @@ class SegmentLog:
     def _thin(self, segments: Sequence[Segment]) -> None:
         """Replace one or two segments with one that has half of their entries. A crash may duplicate entries."""
         data = pack_entries(
-            thin_by_half([entry for segment in segments for entry in self._read_entries(segment)], self._segment_bytes)
+            thin_by_half(
+                [entry for segment in segments for entry in read_entries(self._storage, segment.name)],
+                self._segment_bytes,
+            )
         )
         thinner = segments[0]._replace(level=segments[0].level + 1)
         if data:
@@ -132,20 +134,16 @@ class SegmentLog:
         self._storage.delete(segment.name)
         del self._sizes[segment]
 
-    def _read_entries(self, segment: Segment) -> list[Entry]:
-        entries, _damaged_bytes = unpack_entries(self._storage.read(segment.name) or b"")
-        return entries
-
     def _read_end(self, run: int) -> RunEnd | None:
         """Return how a run ended, from its last readable heartbeat; None if it has none."""
         for segment in reversed(self._sizes):
             if (
                 segment.run == run
                 and segment.version == VERSION
-                and (end := last_heartbeat(self._read_entries(segment)))
+                and (end := last_heartbeat(read_entries(self._storage, segment.name)))
             ):
                 # Only one run writes at a time. So an earlier one that last said "running" has been killed.
-                return replace(end, how="killed") if end.how == "running" else end
+                return as_killed(end)
         return None
 
 

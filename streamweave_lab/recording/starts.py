@@ -24,8 +24,8 @@ from streamweave_lab.recording.entries import (
     Entry,
     last_heartbeat,
     pack_entries,
+    read_entries,
     segments_in,
-    unpack_entries,
 )
 from streamweave_lab.state.record_storage import RecordStorage
 from streamweave_lab.status.run_end import RunEnd
@@ -88,8 +88,7 @@ def starts_in(storage: RecordStorage, graph: str) -> dict[str, RunEnd]:
     accepted_graphs = (graph, "") if len(recorded_graphs) == 1 else (graph,)
     notes = {}
     for name in sorted(filter(_NOTE_NAME.fullmatch, sizes)):
-        versions, _damaged_bytes = unpack_entries(storage.read(name) or b"")
-        note = last_heartbeat(versions)
+        note = last_heartbeat(read_entries(storage, name))
         if note is not None and note.graph in accepted_graphs:
             notes[name] = note
     return notes

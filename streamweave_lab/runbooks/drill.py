@@ -22,9 +22,8 @@ from tempfile import mkdtemp
 from typing import Any, ClassVar, Self
 
 from streamweave_lab.runbooks import orders
-from streamweave_lab.runbooks.incident import Incident
+from streamweave_lab.runbooks.incident import Incident, check_shell
 from streamweave_lab.runbooks.programs import prometheus, supervisor
-from streamweave_lab.runbooks.shell import check_shell
 from streamweave_lab.runbooks.waiting import wait_until
 
 _RUN_COMMAND = (

@@ -24,7 +24,7 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.showing import printable
 from streamweave_lab.status.ending import end_of_event
 from streamweave_lab.status.older import event_code
-from streamweave_lab.status.run_end import RunEnd
+from streamweave_lab.status.run_end import RunEnd, as_killed
 
 if TYPE_CHECKING:
     from streamweave_lab.jupyter.opened_record import OpenedRecord
@@ -123,9 +123,7 @@ def process_ends(log: str, recorded: Sequence[RunEnd] = (), *, has_ended: bool =
 
     `has_ended` says that the last process of the log is gone.
     """
-    logged = _logged_ends(log)
-    if logged and has_ended and logged[-1].how == "running":
-        logged[-1] = replace(logged[-1], how="killed")
+    logged = _logged_ends(log, has_ended)
     if not logged or (recorded and _is_record_current(recorded[-1], logged[-1])):
         return list(recorded)
     return logged
@@ -158,18 +156,16 @@ class _Line(NamedTuple):
     code: str | None = None
 
 
-def _logged_ends(log: str) -> list[RunEnd]:
-    """Return one end for each process in a log, oldest first."""
+def _logged_ends(log: str, has_ended: bool) -> list[RunEnd]:
+    """Return one end for each process in a log, oldest first. Only the last may still run, unless it `has_ended`."""
     ends: list[RunEnd] = []
     for line in events_in_log(log):
         if not ends or _is_next_process(ends[-1], line):
-            if ends and ends[-1].how == "running":
-                ends[-1] = replace(ends[-1], how="killed")
             state = "starting" if line.event == _PRINTED_REFUSAL else "running"
             ends.append(RunEnd("running", started_at=line.at, state=state))
         if ends[-1].how == "running" or line.event == "run.refused":  # otherwise keep the first reason for its end
             ends[-1] = _with_event(ends[-1], line)
-    return ends
+    return [as_killed(end) if has_ended or end is not ends[-1] else end for end in ends]
 
 
 def _is_next_process(last: RunEnd, line: _Line) -> bool:

@@ -16,6 +16,7 @@ import asyncio
 import os
 import re
 import subprocess
+import sys
 import sysconfig
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -23,10 +24,9 @@ from pathlib import Path
 from tempfile import TemporaryFile
 
 from streamweave_lab.config.secrets import MASK
-from streamweave_lab.errors import UnreachableError
+from streamweave_lab.errors import StreamweaveError, UnreachableError
 from streamweave_lab.http.client import client
 from streamweave_lab.http.client.remote_run import RemoteRun, attach, read_status
-from streamweave_lab.runbooks.shell import check_shell
 from streamweave_lab.runbooks.waiting import WAIT_SECONDS, wait_until
 from streamweave_lab.status.document import Status
 
@@ -234,6 +234,15 @@ class Change:
             return input(question).strip().lower() == "yes"
         except (EOFError, NotImplementedError):  # nobody can answer, as under papermill
             return False
+
+
+def check_shell() -> None:
+    """Raise StreamweaveError on Windows: runbooks' commands need a POSIX shell, and their drills need signals."""
+    if sys.platform == "win32":
+        raise StreamweaveError(
+            "the runbooks and their drills run commands in a POSIX shell, which Windows does not have; "
+            "open them on Linux, macOS or in WSL"
+        )
 
 
 def _absolute(path: str) -> str:

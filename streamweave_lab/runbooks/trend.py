@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from streamweave_lab.runbooks.incident import Incident
 from streamweave_lab.runbooks.waiting import WAIT_SECONDS
 from streamweave_lab.status.diagnosis.bottleneck import EdgeUse, NodeUse, find_bottleneck
-from streamweave_lab.status.document import NodeStatus, Status
+from streamweave_lab.status.document import NodeStatus, Status, item_count
 from streamweave_lab.status.lag import is_behind
 
 _MAX_REFUSED_SHARE = 0.01  # the threshold of the alert StreamweaveErrors
@@ -38,7 +38,7 @@ class Trend:
 
     def items(self, node: str) -> int:
         """Return how many items a node has taken meanwhile."""
-        return _item_count(self.after.node(node)) - _item_count(self.before.node(node))
+        return item_count(self.after.node(node)) - item_count(self.before.node(node))
 
     def refusing(self) -> dict[str, float]:
         """Return the nodes that have refused more than 1 % of their items, with that share."""
@@ -120,7 +120,7 @@ class Over:
         if self._before is None or self._before.started_at != status.started_at:
             self._before = status
         trend = Trend(self._before, status)
-        has_moved = [*map(_item_count, status.nodes)] != [*map(_item_count, self._before.nodes)]
+        has_moved = [*map(item_count, status.nodes)] != [*map(item_count, self._before.nodes)]
         needed_seconds = self._seconds if has_moved else self._seconds + _EXTRA_IDLE_SECONDS
         if status.ended_at is None and trend.seconds < needed_seconds:
             return False
@@ -141,11 +141,6 @@ async def watch(incident: Incident, seconds: float) -> Trend:
     await incident.answering()  # waits until the run can be reached
     await incident.until(f"the run has stayed up for {seconds:g} s", over)
     return over.trend
-
-
-def _item_count(node: NodeStatus) -> int:
-    """Return how many items a node has received, or a source has sent."""
-    return sum((node.items_out if node.role == "source" else node.items_in).values())
 
 
 def _loss_count(node: NodeStatus) -> int:

@@ -711,6 +711,11 @@ def why_not_ready(status: Status) -> list[str]:
     return [each.text for each in reasons_of(status) if each.cause != "state"]
 
 
+def item_count(node: NodeStatus) -> int:
+    """Return how many items a node has received, or a source has sent."""
+    return sum((node.items_out if node.role == "source" else node.items_in).values())
+
+
 def slow_barrier(status: Status) -> str | None:
     """Return what a checkpoint or a new configuration has been waiting for, if it has been waiting for long."""
     awaited = status.awaited

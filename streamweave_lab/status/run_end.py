@@ -142,3 +142,8 @@ class RunEnd:
         of_limit = f" of {byte_size(limit)}" if limit else ""
         grown = f", up from {byte_size(first)}" if first and used > _NOTABLE_MEMORY_GROWTH * first else ""
         return f"its process used {byte_size(used)}{of_limit} of memory{grown}"
+
+
+def as_killed(end: RunEnd) -> RunEnd:
+    """Return the end of a process that is gone. If its last word was "running", it was killed."""
+    return replace(end, how="killed") if end.how == "running" else end

@@ -49,8 +49,8 @@ def warn_if_unwatched(run_name: str, event: EventStatus) -> None:
     given at once, because the run may never end.
     """
     is_wait_over_or_close_failed = event.event.endswith((".continued", ".close_failed"))
-    is_watched = in_kernel() or is_process_observed()  # by a notebook or a log
-    if (warns_of_data(event.event, event.level) or is_wait_over_or_close_failed) and not is_watched:
+    matters = warns_of_data(event.event, event.level) or is_wait_over_or_close_failed
+    if matters and not in_kernel() and not is_process_observed():  # neither a notebook nor a log shows it
         warn(f"run {run_name!r}: {event.message}")
 
 

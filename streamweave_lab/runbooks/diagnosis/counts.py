@@ -20,7 +20,7 @@ from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.diagnosis.findings import Finding
 from streamweave_lab.runbooks.diagnosis.observations import Observations, event_as_evidence
 from streamweave_lab.showing import how_many
-from streamweave_lab.status.document import NodeStatus, Status
+from streamweave_lab.status.document import NodeStatus, Status, item_count
 from streamweave_lab.status.lateness.advice import all_lateness
 from streamweave_lab.status.losses import losses_of_node
 
@@ -227,5 +227,4 @@ def _reading(status: Status, name: str, count: Callable[[NodeStatus], int]) -> _
     node = next((each for each in status.nodes if each.name == name), None)
     if node is None:
         return _Reading(status.taken_at, 0, 0)
-    ports = node.items_out if node.role == "source" else node.items_in
-    return _Reading(status.taken_at, count(node), sum(ports.values()))
+    return _Reading(status.taken_at, count(node), item_count(node))

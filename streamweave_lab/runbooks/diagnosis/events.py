@@ -15,7 +15,7 @@ from streamweave_lab.runbooks.diagnosis.findings import Finding
 from streamweave_lab.runbooks.diagnosis.observations import Observations, event_as_evidence
 from streamweave_lab.runbooks.diagnosis.symptoms import own_node
 from streamweave_lab.showing import duration
-from streamweave_lab.status.document import EventStatus
+from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import warns_of_data
 
 _EVENTS_BY_CAUSE = {
@@ -69,8 +69,9 @@ def event_findings(observed: Observations) -> Iterator[Finding]:
                 events_by_cause_and_node.setdefault((cause, event.node), []).append(event)
         for (cause, node), events in events_by_cause_and_node.items():
             yield _finding(observed, run, cause, node, events)
-    yield from _refused_reload(observed)
-    yield from _stalls(observed)
+    if observed.live_run is not None:
+        yield from _refused_reload(observed.live_run.last)
+        yield from _stalls(observed.live_run.last, observed.now)
 
 
 def _cause_of(event: EventStatus) -> Cause | None:
@@ -120,16 +121,9 @@ def _still_repeats(events: list[EventStatus], now: float) -> bool:
     return now - newest.at < 2 * (newest.at - oldest.at) / (len(events) - 1)
 
 
-def _stalls(observed: Observations) -> Iterator[Finding]:
+def _stalls(status: Status, now: float) -> Iterator[Finding]:
     """Yield a finding if the event loop is blocked again and again, although it may answer just now."""
-    if observed.live_run is None:
-        return
-    status = observed.live_run.last
-    stalls = [
-        each
-        for each in status.events
-        if each.event == "loop.stalled" and observed.now - each.at < _STALL_PERIOD_SECONDS
-    ]
+    stalls = [each for each in status.events if each.event == "loop.stalled" and now - each.at < _STALL_PERIOD_SECONDS]
     seconds = sum(each.seconds or 0.0 for each in stalls)
     period = min(_STALL_PERIOD_SECONDS, status.uptime)
     if len(stalls) >= _MIN_STALLS and seconds > _MIN_STALLED_SHARE * period:
@@ -140,11 +134,8 @@ def _stalls(observed: Observations) -> Iterator[Finding]:
         yield Finding(Cause.BLOCKED_LOOP, (sentence, event_as_evidence(stalls[0])), node, since=stalls[-1].at)
 
 
-def _refused_reload(observed: Observations) -> Iterator[Finding]:
+def _refused_reload(status: Status) -> Iterator[Finding]:
     """Yield a finding if the last change to the configuration of the running run has failed."""
-    if observed.live_run is None:
-        return
-    status = observed.live_run.last
     if status.config is not None and status.config.last_reload_successful is False:
         events = [each for each in status.events if each.event in _FAILED_RELOAD_EVENTS][:1]  # the newest, if any
         sentence = f"the last change of the configuration has failed, and version {status.config.version} is in force"

@@ -20,10 +20,9 @@ from streamweave_lab.runbooks.diagnosis.causes import PROCESS_CAUSES, RESULT_CAU
 from streamweave_lab.runbooks.diagnosis.counts import closed_filters, counted_findings
 from streamweave_lab.runbooks.diagnosis.events import event_findings
 from streamweave_lab.runbooks.diagnosis.findings import Diagnosis, Finding
-from streamweave_lab.runbooks.diagnosis.hangs import with_hangs_as_roots
 from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.runbooks.diagnosis.processes import process_findings
-from streamweave_lab.runbooks.diagnosis.rewinds import with_rewinds
+from streamweave_lab.runbooks.diagnosis.revisions import with_hangs_as_roots, with_rewinds
 from streamweave_lab.runbooks.diagnosis.spans import lasting_findings, silent_sources
 from streamweave_lab.showing import duration
 from streamweave_lab.status.advice import advice_in
