@@ -15,18 +15,16 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter.frames import EVENTS_KEPT, events, frame, layout, summary_message
 from streamweave_lab.jupyter.history import HISTORY_BYTES, Entry, History, Moment
-from streamweave_lab.recording.past import choose_runs
+from streamweave_lab.recording.past import PastRun, choose_runs
 from streamweave_lab.showing import instant
 from streamweave_lab.status.condition import readiness, reason
-from streamweave_lab.status.document import EventStatus
+from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import ENDED, KILLED, ended_text, ending, failure_of
 from streamweave_lab.status.findings import edit_findings
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from streamweave_lab.recording.past import PastRun
-    from streamweave_lab.status.document import Status
     from streamweave_lab.status.run_end import RunEnd
 
 _NAN_IF_ABSENT = frozenset({"frontier", "backlog", "total"})

@@ -43,11 +43,9 @@ from streamweave_lab.state.find_store import as_store
 from streamweave_lab.state.lease import is_recent, process_identity
 from streamweave_lab.state.record_storage import RecordStorage, record_storage_of
 from streamweave_lab.state.store import Store
-from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.document import MAX_EVENTS, EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd, as_killed
 
-_EVENTS_IN_STATUS = 200
-"""The most events that one Status lists."""
 _READ_ATTEMPTS = 3
 _IMPORT_SECONDS = 10.0
 """For so long after its start note, a process on another machine counts as alive without a lease. It is importing."""
@@ -166,11 +164,11 @@ def _events_for_status(events: Sequence[EventStatus]) -> tuple[EventStatus, ...]
     """
     newest: list[EventStatus] = []
     counts: Counter[tuple[str, str | None]] = Counter()
-    for event in reversed(events[-10 * _EVENTS_IN_STATUS :]):  # look further back, because frequent ones are skipped
+    for event in reversed(events[-10 * MAX_EVENTS :]):  # look further back, because frequent ones are skipped
         counts[event.event, event.node] += 1
-        if counts[event.event, event.node] <= ROUTINE_EVENTS.get(event.event, _EVENTS_IN_STATUS):
+        if counts[event.event, event.node] <= ROUTINE_EVENTS.get(event.event, MAX_EVENTS):
             newest.append(event)
-    return tuple(newest[:_EVENTS_IN_STATUS])
+    return tuple(newest[:MAX_EVENTS])
 
 
 # --- From a store ---

@@ -215,11 +215,10 @@ class Change:
                 print(f"$ {masked(command)}\n{output!r}".rstrip())
                 if output.code and await self._rollbacks() > rollbacks_before:
                     self.rolled_back = True
-                    self._incident.has_open_changes = False
-                    return
+                    break
                 if output.code:
                     raise RuntimeError(f"`{masked(command)}` failed, so no further command was run: {output!r}")
-            self.applied = True
+            self.applied = not self.rolled_back
             self._incident.has_open_changes = False
 
     async def _rollbacks(self) -> int:

@@ -34,6 +34,8 @@ from streamweave_lab.status.outside import Delivery, ServerStatus, SplitLag
 from streamweave_lab.status.run_end import RunEnd
 
 STATUS_VERSION = 1
+MAX_EVENTS = 200
+"""A Status has only this many events, the newest first."""
 
 T = TypeVar("T")
 

@@ -27,13 +27,13 @@ from streamweave_lab.status.diagnosis.causes import (
     frontier,
 )
 from streamweave_lab.status.diagnosis.conditions import conditions_of
-from streamweave_lab.status.diagnosis.hot_shards import hot_shard_explanations
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import NodeStatus, PauseStatus, Status, slow_barrier
 from streamweave_lab.status.ending import error_of
 from streamweave_lab.status.lag import lag_order
 from streamweave_lab.status.lateness.advice import all_lateness
 from streamweave_lab.status.losses import total_of, with_advice
+from streamweave_lab.status.shards.problems import hot_shard_explanations
 
 QUESTIONS = {
     "format": "How are files read?",

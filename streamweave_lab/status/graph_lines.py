@@ -14,7 +14,7 @@ _RUNNING = {"idle", "busy", "blocked"}
 
 def graph_lines(status: Status) -> list[str]:
     """Return a line for each node, and one for each edge on which items wait or were dropped."""
-    edges = [f"  {edge}" for edge in filter(None, map(_edge_line, status.edges))]
+    edges = [f"  {_edge_line(edge)}" for edge in status.edges if edge.queued or edge.dropped]
     return [*_aligned_lines([_node_cells(node) for node in status.nodes]), *edges]
 
 
@@ -38,9 +38,7 @@ def _port_counts(default_port: str, items: dict[str, int]) -> str:
     return ", ".join(f"{port} {count:,}" for port, count in shown.items())
 
 
-def _edge_line(edge: EdgeStatus) -> str | None:
-    if not (edge.queued or edge.dropped):
-        return None
+def _edge_line(edge: EdgeStatus) -> str:
     dropped = f", {edge.dropped:,} dropped" if edge.dropped else ""
     return f"{edge.name}: {edge.queued:,} of {edge.capacity:,} queued{dropped}"
 

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 
 from streamweave_lab.status.condition import reasons_of
 from streamweave_lab.status.diagnosis.causes import blocked_edges, stuck
-from streamweave_lab.status.document import Status
+from streamweave_lab.status.document import MAX_EVENTS, Status
 from streamweave_lab.status.ending import ENDED
 
 SILENT = 60.0
@@ -48,9 +48,6 @@ _NOT_READY_EVENTS = frozenset(
     }
 )
 """Events at which a run stopped being ready."""
-
-_MAX_EVENTS = 200
-"""A Status has only this many events, the newest first."""
 
 
 @dataclass(frozen=True)
@@ -89,7 +86,7 @@ def startup(status: Status) -> Health:
     """Return whether the run has been restored and started. This stays true, whatever happens later."""
     if status.state in ("created", "starting"):
         return Health(False, status.reasons or (f"the run is {status.state}",), status.started_at)
-    has_lost_events = len(status.events) >= _MAX_EVENTS  # then "run.started" may be among the lost ones
+    has_lost_events = len(status.events) >= MAX_EVENTS  # then "run.started" may be among the lost ones
     started = has_lost_events or any(event.event == "run.started" for event in status.events)
     if status.state == "failed" and not started:
         return Health(False, status.reasons, status.ended_at)

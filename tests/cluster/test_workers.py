@@ -186,6 +186,18 @@ def test_a_drain_finishes_what_is_between_the_shards(tmp_path: Path) -> None:
     assert f"numbers {positions[0]:,}" in CliRunner().invoke(cli, asked).stdout
 
 
+def test_a_source_that_is_named_like_the_end_of_an_edge_has_its_position_shown(tmp_path: Path) -> None:
+    async def main() -> None:
+        drawn = graph("mail", lambda _: sw.Replay("mail.receive", range(50)))
+        await drawn.start(Settings(), workers=1, shards=2, store=sw.SqliteStore(tmp_path / "state.db")).done()
+
+    asyncio.run(main())
+    told = json.loads(
+        CliRunner().invoke(cli, ["cluster", "status", "--store", str(tmp_path / "state.db"), "--json"]).stdout
+    )
+    assert {name for shard in told["shards"] for name in shard["positions"]} == {"mail.receive"}
+
+
 def test_a_store_without_shards_is_told_as_it_is(tmp_path: Path) -> None:
     store = sw.SqliteStore(tmp_path / "state.db")
     sw.Graph("alone", sw.Replay("n", [1]) >> sw.Count("c")).run_to_end(store=store)

@@ -7,6 +7,7 @@ when no worker answers. A shard's "epoch" grows each time that a worker takes it
 
 from __future__ import annotations
 
+from collections.abc import Container
 from contextlib import closing
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
@@ -46,7 +47,8 @@ def status(path: str, name: str | None, as_json: bool) -> None:
         log = ShardLog(store, _choose_graph(store.graphs(), name, repr(store)))
         run_record = log.record()  # about the run as a whole; None if it never ran on several shards
         waiting_items = log.waiting()  # by shard: how many items others have sent it that it has not taken yet
-        shards = [_shard_facts(log, shard, waiting_items.get(shard.shard, 0)) for shard in log.shards()]
+        nodes = run_record.layout if run_record else {}
+        shards = [_shard_facts(log, shard, waiting_items.get(shard.shard, 0), nodes) for shard in log.shards()]
     if as_json:
         run_facts = {} if run_record is None else asdict(run_record)
         put_json({"graph": log.graph, **run_facts, "shards": shards})
@@ -89,8 +91,8 @@ def _choose_graph(stored_names: tuple[str, ...], name: str | None, path: str) ->
     return name or graphs[0]
 
 
-def _shard_facts(log: ShardLog, shard: ShardRecord, waiting: int) -> dict[str, Any]:
-    """Return what is known of a shard, with the position of each source at its last commit."""
+def _shard_facts(log: ShardLog, shard: ShardRecord, waiting: int, nodes: Container[str]) -> dict[str, Any]:
+    """Return what is known of a shard, with the position of each source among `nodes` at its last commit."""
     facts: dict[str, Any] = asdict(shard) | {
         "state": "at work" if shard.last_status is None else "ended",  # a shard saves its status only at its end
         "waiting": waiting,
@@ -98,7 +100,9 @@ def _shard_facts(log: ShardLog, shard: ShardRecord, waiting: int) -> dict[str, A
     }
     del facts["last_status"]
     try:
-        facts["positions"] = log.positions(shard)
+        if last := log.last_commit(shard):
+            # The receiving ends of edges between shards are sources too, but not the user's.
+            facts["positions"] = {name: position for name, position in last.positions.items() if name in nodes}
     except StateError:
         facts["state"] = "damaged"  # the command `checkpoints verify` says more
     return facts

@@ -17,14 +17,14 @@ from bokeh.models.annotations.labels import Label
 from bokeh.plotting import figure
 
 from streamweave_lab.jupyter.report.markup import Html, note, tag
-from streamweave_lab.jupyter.report.series import Series, items_of, joined, series_of
+from streamweave_lab.jupyter.report.series import Series, joined, series_of
+from streamweave_lab.status.document import Status, item_count
 from streamweave_lab.status.findings import change_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from streamweave_lab.jupyter.earlier_runs import KeptRun
-    from streamweave_lab.status.document import Status
 
 _COLOURS = ("#0072b2", "#009e73", "#7a68c9", "#56b4e9", "#cc79a7", "#5b6675")
 _DASHES = ("solid", "dashed", "dotted")
@@ -86,7 +86,7 @@ def _over_time(series: Series, changes: Mapping[float, str]) -> Iterator[tuple[s
 def _totals(status: Status) -> Iterator[tuple[str, Any]]:
     """Yield the title and the figure of each bar chart. The first is always there, the others if they show anything."""
     values_by_title: dict[str, Mapping[str, float]] = {
-        "Items of each node": {node.name: items_of(node) for node in status.nodes},
+        "Items of each node": {node.name: item_count(node) for node in status.nodes},
         _PEAKS: {f"{edge.source} → {edge.target}": 100 * edge.peak / max(edge.capacity, 1) for edge in status.edges},
         "Seconds of work": {node.name: node.run_seconds for node in status.nodes},
         "Seconds blocked by later nodes": {node.name: node.blocked_seconds for node in status.nodes},

@@ -17,7 +17,7 @@ from streamweave_lab.jupyter.frames import frame
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from streamweave_lab.status.document import NodeStatus, Status
+    from streamweave_lab.status.document import Status
 
 _SHORTEST_SECONDS = 0.5
 """Over a shorter time, one batch looks like a high rate."""
@@ -47,11 +47,6 @@ class Series:
     """Items per second on which a node fails."""
     queued: dict[str, list[float]]
     """Items that wait on an edge."""
-
-
-def items_of(node: NodeStatus) -> int:
-    """Return how many items a source has sent, or another node has received."""
-    return sum((node.items_out if node.role == "source" else node.items_in).values())
 
 
 def joined(runs: Sequence[Series]) -> Series:

@@ -11,11 +11,10 @@ from typing import Literal
 
 from streamweave_lab.status.condition import Condition, reasons_of
 from streamweave_lab.status.diagnosis.causes import trouble_of
-from streamweave_lab.status.diagnosis.hot_shards import hot_shard_warnings
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.lag import falls_behind, is_behind, lag_sentence
-from streamweave_lab.status.shards.problems import lost_quorum, shard_troubles
+from streamweave_lab.status.shards.problems import hot_shard_warnings, lost_quorum, shard_troubles
 
 Topic = Literal["ready", "node", "checkpoint", "quorum", "shards", "hot", "waiting", "bottleneck", "standstill", "lag"]
 

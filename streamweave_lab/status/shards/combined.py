@@ -23,6 +23,7 @@ from streamweave_lab.status.counters import COUNTERS, DECLARED, OF_ALL_NODES
 from streamweave_lab.status.delivery import deliveries, weakest
 from streamweave_lab.status.diagnosis.across_shards import Loads, diagnosis_of
 from streamweave_lab.status.document import (
+    MAX_EVENTS,
     AwaitedStatus,
     CheckpointStatus,
     DrainStatus,
@@ -60,7 +61,6 @@ _STATES: tuple[RunState, ...] = (
 """A run has the first of these states that one of its shards has."""
 _NODE_STATES: tuple[NodeState, ...] = ("failed", "blocked", "busy", "idle", "ended")
 """A node has the first of these states that it has on any shard."""
-_MAX_EVENTS = 200
 
 # Fields of NodeStatus, by how they are combined.
 _COUNTS = tuple(each.field for each in OF_ALL_NODES)
@@ -156,7 +156,7 @@ def combine(
         ),
         nodes=nodes,
         edges=edges,
-        events=tuple(events[:_MAX_EVENTS]),
+        events=tuple(events[:MAX_EVENTS]),
         loop=max((status.loop for status in statuses), key=lambda loop: loop.lag_seconds, default=LoopStatus()),
         drain=_combine_drains(graph, statuses),
         checkpoint=_combine_checkpoints(graph, statuses),

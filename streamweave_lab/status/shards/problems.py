@@ -3,6 +3,10 @@
 A shard is one of several parallel copies of a graph, and is run by a worker process. Three things can be wrong: a shard
 is missing because no worker runs it; a shard still has an old version of the configuration; or the run has lost its
 quorum, which means that no more than half of its shards are healthy.
+
+Items are divided among the shards by their key, so a shard can also be hot: one key is very frequent, there are few
+keys, or keys of their type cannot be divided. The Status has already found such shards; the sentences say why and what
+helps, for `run.explain()` and for the warnings of the console.
 """
 
 from __future__ import annotations
@@ -11,7 +15,8 @@ from collections.abc import Iterable, Iterator
 
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.condition import Condition, reason
-from streamweave_lab.status.document import ClusterStatus, ShardStatus, Status
+from streamweave_lab.status.diagnosis.causes import Explanation
+from streamweave_lab.status.document import ClusterStatus, HotShard, ShardStatus, Status
 from streamweave_lab.status.ending import ENDED
 
 _MAX_NAMED_SHARDS = 5
@@ -98,3 +103,62 @@ def _shard_list(shards: list[int]) -> str:
     if len(names) > _MAX_NAMED_SHARDS:
         names = [*names[:_MAX_NAMED_SHARDS], f"{len(names) - _MAX_NAMED_SHARDS} more"]
     return f"shards {', '.join(names[:-1])} and {names[-1]}"
+
+
+# --- Hot shards ---
+
+_WARNING_SHARE = 0.6
+"""With few keys some imbalance is normal, so then a shard causes a warning only above this share of the items."""
+
+
+def hot_shard_explanations(status: Status) -> Iterator[Explanation]:
+    """Yield a sentence for each node with a hot shard."""
+    for hot in status.hot_shards:
+        if hot.undivided_type:  # the name of the keys' type, if all such keys go to one shard
+            cause = "undivided keys"
+        elif hot.few_keys:  # the number of keys, if there are too few; else None
+            cause = "few keys"
+        else:
+            cause = "hot key"
+        facts = {"cause": cause} | hot.model_dump(mode="json")
+        yield Explanation(question="spread", sentence=_hot_sentence(hot), facts=facts)
+
+
+def hot_shard_warnings(status: Status) -> list[Condition]:
+    """Return the hot shards that are shown as warnings, without the user asking."""
+    return [
+        Condition("hot shard", _hot_sentence(hot), {"node": hot.node})
+        for hot in status.hot_shards
+        if hot.few_keys is None or hot.share > _WARNING_SHARE
+    ]
+
+
+def _hot_sentence(hot: HotShard) -> str:
+    text = (
+        f"shard {hot.shard} gets about {hot.share:.0%} of the recent items of {hot.node}, "
+        f"where an even share is {1 / hot.shards:.0%}"
+    )
+    if hot.undivided_type:
+        return (
+            f"{text}. Keys of the type {hot.undivided_type} all meet on one shard; "
+            f"let the key function return text, numbers or tuples of them"
+        )
+    if hot.few_keys:
+        text += f". A sample of the items has only {how_many(hot.few_keys, 'key')} for {hot.shards} shards"
+        remedy = "use a key with more values"
+    else:
+        remedy = "filter such items out first, or add a second part to the key and combine the parts in a later node"
+    return f"{text}{_heaviest_keys_text(hot)}. More workers cannot divide a key: if {hot.node} is too slow, {remedy}"
+
+
+def _heaviest_keys_text(hot: HotShard) -> str:
+    """Return a sentence to append about the most frequent keys of the shard; "" if there are none."""
+    if not hot.keys:
+        return ""
+    if hot.keys[0].key is None:  # the graph's `redact` setting hides the keys
+        opening = f". The shard's heaviest {'key has' if len(hot.keys) == 1 else 'keys have'}"
+        return (
+            f"{opening} {', '.join(f'{each.share:.0%}' for each in hot.keys)} (the graph redacts, so no key is shown)"
+        )
+    opening = f". The shard's heaviest {'key is' if len(hot.keys) == 1 else 'keys are'}"
+    return f"{opening} {', '.join(f'{each.key} ({each.share:.0%})' for each in hot.keys)}"
