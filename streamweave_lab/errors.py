@@ -73,7 +73,9 @@ class ConfigError(StreamweaveError):
 
     def __init__(self, source: str, problems: tuple[str, ...]) -> None:
         self.source = source
-        self.problems = problems
+        self._with_fields = problems
+        """The problems as they were given. Those of the class `FieldProblem` carry a field; users get plain texts."""
+        self.problems = tuple(str(each) if hasattr(each, "field") else each for each in problems)
         text = "; ".join(problems)
         file_prefix = f"file {PurePath(source).name or source} "
         if text.startswith(file_prefix):  # do not name the file twice

@@ -86,7 +86,7 @@ def plan_change(make: Callable[[Config], Config], present: Config) -> tuple[Conf
     try:
         new = make(present)
     except ConfigError as error:
-        return present, Plan(refused=error.problems)
+        return present, Plan(refused=error._with_fields)
     if not isinstance(new, type(present)):
         new_class, old_class = type(new).__name__, type(present).__name__
         had = "without settings, not with" if isinstance(present, NoSettings) else f"with a {old_class}, not"

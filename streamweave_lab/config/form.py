@@ -109,7 +109,7 @@ def guess_form(values: Mapping[str, Any], sources: Mapping[str, str], live: Iter
     changeable = set(live)
     settings = []
     for name, source in sources.items():
-        value = _value_at(values, name)
+        value = value_at(values, name)
         fixed = "" if name in changeable else _NOT_LIVE
         unfilled = Setting(name, kinds.get(type(value), "json"), optional=value is None, fixed=fixed)
         settings.append(_with_value(unfilled, values, source))
@@ -143,7 +143,7 @@ def read_entries(form: Form, entered: Mapping[str, Any]) -> dict[str, Any]:
 def problems_by_field(form: Form, problems: Iterable[str], fields: Iterable[str] = ()) -> dict[str, list[str]]:
     """Group the problems of a refused change by their fields in the form. The others get the key "".
 
-    The problems of a ConfigError carry their fields. A report lists them apart, in the same order: pass `fields`.
+    A `FieldProblem` carries its field. A report lists the fields apart, in the same order: pass `fields`.
     """
     by_field: dict[str, list[str]] = {}
     for problem, listed in zip_longest(problems, fields, fillvalue=""):
@@ -224,7 +224,7 @@ def _setting_for_type(name: str, info: FieldInfo) -> Setting:
 # --- Values ---
 
 
-def _value_at(values: Any, name: str) -> Any:
+def value_at(values: Any, name: str) -> Any:
     """Return the value with a dotted name in nested dicts, or None."""
     for part in name.split("."):
         values = values.get(part) if isinstance(values, Mapping) else None
@@ -233,7 +233,7 @@ def _value_at(values: Any, name: str) -> Any:
 
 def _with_value(unfilled: Setting, values: Mapping[str, Any], source: str) -> Setting:
     """Return the setting `unfilled` with its source, and with its value from `values` as text."""
-    value = _value_at(values, unfilled.name)
+    value = value_at(values, unfilled.name)
     if value is None:
         return replace(unfilled, source=source, optional=True)
     kind = unfilled.kind

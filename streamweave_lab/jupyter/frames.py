@@ -17,6 +17,7 @@ from math import ceil, nan
 from struct import Struct
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.config.form import value_at
 from streamweave_lab.engine.readings.frame_numbers import NODE_STATES, Numbers, or_nan
 from streamweave_lab.showing import show
 from streamweave_lab.status.counters import DECLARED
@@ -218,7 +219,7 @@ def settings(config: ConfigStatus | None) -> dict[str, Any] | None:
         "epoch": config.epoch,
         "sha256": config.sha256,
         "has_file": config.has_file is not False,  # an older release does not say, but answers a reload with the reason
-        "rows": [[name, text(_nested_value(config.values, name)), source] for name, source in config.sources.items()],
+        "rows": [[name, text(value_at(config.values, name)), source] for name, source in config.sources.items()],
         "reloads": config.reloads,
         "successful": config.last_reload_successful,
     }
@@ -262,11 +263,3 @@ def text(value: Any) -> str:
         return json.dumps(value, default=show, ensure_ascii=False)
     except (TypeError, ValueError, RecursionError):  # keys that JSON does not allow, or a value that contains itself
         return show(value)
-
-
-def _nested_value(values: dict[str, Any], name: str) -> Any:
-    """Return the value with a dotted name, such as "kafka.topic", from nested dicts."""
-    value: Any = values
-    for part in name.split("."):
-        value = value[part]
-    return value

@@ -88,7 +88,7 @@ def test_each_wrong_entry_is_named_at_its_field():
     form = form_of(Plant())
     with pytest.raises(ConfigError) as caught:
         read_entries(form, {"weights": "{a", "lines": "3", "output.key": SECRET, "limt": "1"})
-    assert list(problems_by_field(form, caught.value.problems)) == ["weights", "lines", "output.key", ""]
+    assert list(problems_by_field(form, caught.value._with_fields)) == ["weights", "lines", "output.key", ""]
     assert SECRET not in str(caught.value)
 
 
@@ -149,4 +149,5 @@ def test_a_problem_keeps_its_field_in_a_pickle():
     form = form_of(Limits())
     with pytest.raises(ConfigError) as caught:
         read_entries(form, {"lines": "3"})
-    assert list(problems_by_field(form, pickle.loads(pickle.dumps(caught.value.problems)))) == ["lines"]
+    assert [*map(type, caught.value.problems)] == [str]
+    assert list(problems_by_field(form, pickle.loads(pickle.dumps(caught.value._with_fields)))) == ["lines"]

@@ -145,7 +145,7 @@ class Changes:
         try:
             request = request_rollback(self.history, target, self._present_config())
         except ConfigError as error:
-            return await self._refuse(error.problems)
+            return await self._refuse(error._with_fields)
         return await self.carry_out(request, verify)
 
     async def take_back(self, number: int) -> None:
@@ -446,7 +446,9 @@ class Changes:
             run.reloads.last_successful = False
         self._target.tell("config.rejected" if is_wrong else "config.not_applied", "; ".join(reasons), "warning")
         version = proposed or self._history_entry("refused", None, changes=changes)
-        await self._add_to_history(replace(version, outcome="refused", version=None, notes=(*version.notes, *reasons)))
+        await self._add_to_history(
+            replace(version, outcome="refused", version=None, notes=(*version.notes, *map(str, reasons)))
+        )
         return Reloaded(
             applied=False,
             version=run.reloads.version,

@@ -143,7 +143,7 @@ def problems_with(node: Any, values: Values) -> Iterator[str]:
         try:
             bound(expression, values)
         except ConfigError as error:
-            yield from error.problems
+            yield from error._with_fields
 
 
 def bound(expression: Expression, values: Values) -> Expression:

@@ -99,7 +99,7 @@ class Settings:
             form = (await asyncio.to_thread(self._reader.read)).form
             return _outcome(form, await _change(run, form, message))
         except ConfigError as error:
-            return {"stage": "refused", "problems": problems_by_field(form, error.problems)}
+            return {"stage": "refused", "problems": problems_by_field(form, error._with_fields)}
 
 
 async def _change(run: Run, form: Form, message: dict[str, Any]) -> Reloaded:

@@ -11,7 +11,7 @@ nodes, and shows the edge as the user drew it.
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Any, Literal, TypeVar
 
@@ -412,11 +412,10 @@ def _combine_checkpoints(graph: Graph, shards: Sequence[Status]) -> CheckpointSt
 
 def sum_counts(counts: Iterable[Mapping[str, int]]) -> dict[str, int]:
     """Return the sum of each count by its name."""
-    total: dict[str, int] = {}
+    total: Counter[str] = Counter()
     for each in counts:
-        for name, count in each.items():
-            total[name] = total.get(name, 0) + count
-    return total
+        total.update(each)
+    return dict(total)
 
 
 def _sum_known(values: Iterable[int | None]) -> int | None:
