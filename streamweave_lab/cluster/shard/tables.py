@@ -30,7 +30,6 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.state.store import Checkpoint, EncodedState, Info
 from streamweave_lab.state.stores.database import Database, TransactionalStore
 from streamweave_lab.status.document import Status
-from streamweave_lab.status.shards.combined import RECEIVE
 
 # These types mean the same in SQLite and PostgreSQL.
 _SCHEMA = (
@@ -224,13 +223,6 @@ class ShardLog:
                 "SELECT receiver, sum(items) FROM streamweave_blocks WHERE graph = ? GROUP BY receiver", (self.graph,)
             ).fetchall()
         return {receiver: int(items) for receiver, items in rows}
-
-    def positions(self, shard: ShardRecord) -> dict[str, int]:
-        """Return how many items each source of the graph had brought in at a shard's last commit."""
-        last = self.last_commit(shard)
-        positions = {} if last is None else last.positions
-        # The receiving ends of edges between shards are sources too, but not the user's.
-        return {name: position for name, position in positions.items() if not name.endswith(RECEIVE)}
 
     # --- One shard ---
 
