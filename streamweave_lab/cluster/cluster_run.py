@@ -17,7 +17,7 @@ from concurrent.futures import Future
 from copy import copy
 from dataclasses import replace
 from os import PathLike
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator import final_status, savepoints, settling, shard_verbs
@@ -29,6 +29,7 @@ from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
 from streamweave_lab.engine.events.event_log import Observing
+from streamweave_lab.engine.events.recording import Recording
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reconfigure.changes import Changes
@@ -46,9 +47,6 @@ from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import error_of, failure_of
 from streamweave_lab.status.losses import Loss, losses_text
-
-if TYPE_CHECKING:
-    from streamweave_lab.engine.events.recording import Recording
 
 
 class ClusterRun(BaseRun):

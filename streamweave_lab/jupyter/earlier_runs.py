@@ -8,9 +8,10 @@ of the present graph. Runs come from this console's own memory, or from the *rec
 from __future__ import annotations
 
 from array import array
+from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
 from math import nan
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter.frames import EVENTS_KEPT, events, frame, layout, summary_message
@@ -21,11 +22,7 @@ from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import ENDED, KILLED, ended_text, ending, failure_of
 from streamweave_lab.status.findings import edit_findings
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from streamweave_lab.status.run_end import RunEnd
+from streamweave_lab.status.run_end import RunEnd
 
 _NAN_IF_ABSENT = frozenset({"frontier", "backlog", "total"})
 """The numbers of a frame that are NaN, not 0, for a node that an earlier run did not have."""

@@ -16,10 +16,12 @@ details of the nodes. The *record* is the history that runs keep in their store,
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import asdict
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from streamweave_lab.engine.readings.frame_numbers import Numbers
 from streamweave_lab.engine.readings.summary import Summary, summary_of
 from streamweave_lab.jupyter.earlier_runs import KeptRun, ShownEnd, add_past, within_limits
 from streamweave_lab.jupyter.frames import (
@@ -37,17 +39,12 @@ from streamweave_lab.jupyter.frames import (
 )
 from streamweave_lab.jupyter.history import History
 from streamweave_lab.jupyter.panels.shard_rows import Row, ShardChanges, shard_rows, without_clock_fields
+from streamweave_lab.recording.past import Past
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
+from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.findings import edit_findings
 from streamweave_lab.status.progress import ProgressMeter
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from streamweave_lab.engine.readings.frame_numbers import Numbers
-    from streamweave_lab.recording.past import Past
-    from streamweave_lab.status.document import EventStatus, Status
 
 FRAME_SECONDS = 0.25
 UNSEEN_SECONDS = 1.0

@@ -7,9 +7,9 @@ the graph from the run's Status; a *look* is the colour (tone) and the caption o
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from html import escape
-from typing import TYPE_CHECKING
 
 from streamweave_lab.config.form import Form
 from streamweave_lab.config.tuning_form import tuned_fields, with_tuning
@@ -21,10 +21,6 @@ from streamweave_lab.status.document import NodeStatus, Status, item_count, shar
 from streamweave_lab.status.ending import ENDED, KILLED, Ending, ending
 from streamweave_lab.status.findings import EDITED, edit_findings, findings, guarantee_findings, marks, server_findings
 from streamweave_lab.status.losses import with_advice
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
 
 # Inline styles, because a page that does not trust a notebook removes all others. They suit light and dark pages.
 _BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"

@@ -14,8 +14,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
+from streamweave_lab.config.model import Config
 from streamweave_lab.errors import ConfigError, GraphError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import kind_of, not_awaited_error, wrong_kind_error
@@ -26,9 +27,6 @@ from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_fun
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Node
 from streamweave_lab.showing import show
-
-if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
 
 C = TypeVar("C", bound="Config")
 

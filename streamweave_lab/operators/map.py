@@ -22,8 +22,9 @@ from importlib import import_module
 from itertools import islice
 from threading import Thread
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Literal, overload
+from typing import Any, Literal, overload
 
+from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, MissingExtraError, user_failure
 from streamweave_lab.extras import needing
@@ -40,9 +41,6 @@ from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.function_base import C, Failed, FunctionNode
 from streamweave_lab.operators.map_process import Outcome, call_each
 from streamweave_lab.showing import show, show_text
-
-if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
 
 # The loops below spell out `out.append(…)`, because CPython 3.11 calls a method of a list faster than a bound method
 # that is kept in a variable. They cost 3 % more than a comprehension, which could not say which item failed.

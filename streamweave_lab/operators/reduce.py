@@ -16,10 +16,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from copy import deepcopy
-from typing import TYPE_CHECKING, Any, Self, overload
+from typing import Any, Self, overload
 
 from typing_extensions import TypeVar
 
+from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
@@ -42,9 +43,6 @@ from streamweave_lab.operators.windows.folds.reads import may_keep_items, reads_
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.folds.several import combined, refuse_uncalled
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold
-
-if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
 
 T = TypeVar("T", bound=Any, default=Any)
 

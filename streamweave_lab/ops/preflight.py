@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from os import PathLike
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.asked_class import class_of_nodes
@@ -33,21 +33,17 @@ from streamweave_lab.engine.resuming.resume import ResumeChoice, resume_choice
 from streamweave_lab.engine.starting.given_store import given_store
 from streamweave_lab.errors import ConfigError, NotRunningError, StateError, user_failure
 from streamweave_lab.graph.facts import facts_of
-from streamweave_lab.graph.node import configure_node
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.node import Node, configure_node
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.find_store import StoreOrPlace
 from streamweave_lab.state.outages import impatiently, is_locked_or_away
 from streamweave_lab.state.savepoint_returns import has_gone_back
 from streamweave_lab.state.savepoints import read_savepoint
-from streamweave_lab.state.store import Checkpoint
+from streamweave_lab.state.store import Checkpoint, Store
 from streamweave_lab.state.stores.database import TransactionalStore
 from streamweave_lab.state.stores.folder import FolderStore
 from streamweave_lab.state.stores.sqlite import SqliteStore
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.graph import Graph
-    from streamweave_lab.graph.node import Node
-    from streamweave_lab.state.store import Store
 
 # Exit codes, as in sysexits.h.
 OK = 0

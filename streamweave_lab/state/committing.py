@@ -9,12 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from streamweave_lab.state.outages import may_pass
-
-if TYPE_CHECKING:
-    from streamweave_lab.state.outages import Outage
+from streamweave_lab.state.outages import Outage, may_pass
 
 
 @dataclass

@@ -8,14 +8,11 @@ checkpoint, reload or drain through the graph; it waits behind the items in flig
 from __future__ import annotations
 
 from math import ceil
-from typing import TYPE_CHECKING
 
 from streamweave_lab.showing import duration, how_many
 from streamweave_lab.status.diagnosis.conditions import conditions_of, sentences_on
+from streamweave_lab.status.document import EventStatus, NodeStatus, Status, WorkAhead
 from streamweave_lab.status.explain import explain_edited
-
-if TYPE_CHECKING:
-    from streamweave_lab.status.document import EventStatus, NodeStatus, Status, WorkAhead
 
 USUAL_TIMEOUT = 30.0
 """The seconds that a drain has unless it is given a limit."""

@@ -15,20 +15,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Literal, TypeVar, get_args
+from types import TracebackType
+from typing import Literal, Self, TypeVar, get_args
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine.core.interfaces import Timer
+from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.replacing.replace_run import on_loop_of
 from streamweave_lab.errors import DrillRefusedError, IllegalMoveError
 from streamweave_lab.testing.faults import FAULTS, Fault
-
-if TYPE_CHECKING:
-    from types import TracebackType
-    from typing import Self
-
-    from streamweave_lab.engine.core.interfaces import Timer
-    from streamweave_lab.engine.local_run import LocalRun
 
 __all__ = ["FAULTS", "KINDS", "Drill", "Fault", "Kind", "begin", "under_way"]
 

@@ -13,18 +13,16 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.clock import VirtualClock
+from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.event_loop import HURRIED, RUNNING, HostedRun, Scheduler, install_scheduler
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.graph.graph import Graph
-
-if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
-    from streamweave_lab.state.find_store import StoreOrPlace
+from streamweave_lab.state.find_store import StoreOrPlace
 
 _TICK = 1e-6
 """Seconds by which each reading moves the clock, so that every turn takes time."""

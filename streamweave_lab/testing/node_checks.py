@@ -18,8 +18,9 @@ from itertools import groupby, zip_longest
 from math import inf
 from operator import attrgetter
 from random import Random
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
+from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.core.event_time.item_watermarks import needs_each_watermark
 from streamweave_lab.engine.core.event_time.watermarks import Watermarker
@@ -27,14 +28,11 @@ from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.fields.settings import defaults_of, problems_with, settings_of
 from streamweave_lab.graph.items.copying import IMMUTABLE_TYPES
+from streamweave_lab.graph.node import Node
 from streamweave_lab.showing import show
 from streamweave_lab.state.codec import codec
 from streamweave_lab.testing.drive import Drive
 from streamweave_lab.testing.equality import are_equal
-
-if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
-    from streamweave_lab.graph.node import Node
 
 
 def check_logic(

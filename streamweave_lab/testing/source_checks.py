@@ -16,9 +16,10 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Gener
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from types import coroutine
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.facts import facts_of
@@ -30,10 +31,6 @@ from streamweave_lab.state.store import EncodedState
 from streamweave_lab.testing.drive import Drive
 from streamweave_lab.testing.equality import are_equal
 from streamweave_lab.testing.watched_splits import difference, watched
-
-if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
-
 
 _MAX_WAITS = 5
 """A source that answers with Wait so many times in a row has nothing more for now, such as one that follows a file."""

@@ -8,15 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from typing import TYPE_CHECKING
 
 import click
 
 from streamweave_lab.cli.find_store import existing_store, only_graph
 from streamweave_lab.cli.output import say, size, when
-
-if TYPE_CHECKING:
-    from streamweave_lab.state.store import Store
+from streamweave_lab.state.store import Store
 
 store_argument = click.argument("path", metavar="STORE")
 _name_argument = click.argument("name", metavar="NAME")

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -22,9 +21,7 @@ from streamweave_lab.cli.options import (
 from streamweave_lab.cli.output import put_json, put_table, say
 from streamweave_lab.config.form import Form
 from streamweave_lab.config.tuning_form import with_tuning
-
-if TYPE_CHECKING:
-    from streamweave_lab.status.document import Status
+from streamweave_lab.status.document import Status
 
 _EXAMPLE = "tune tax concurrency=16"
 

@@ -12,19 +12,17 @@ import asyncio
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from threading import Event
-from typing import TYPE_CHECKING, NamedTuple, Protocol, cast
+from typing import NamedTuple, Protocol, cast
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange import Outgoing, Reading, Send
 from streamweave_lab.cluster.exchange.blocks import Block
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, Cut
 from streamweave_lab.errors import StoreHeldError
+from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
 from streamweave_lab.state.pieces import takes_pieces
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.graph import Graph
-    from streamweave_lab.state.store import Info, Store
+from streamweave_lab.state.store import Info, Store
 
 _MAX_HOLD_SECONDS = 0.02
 

@@ -9,14 +9,11 @@ The message of a ValueError lacks its subject ("is not a number"), because the c
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime, time, timedelta
-from typing import TYPE_CHECKING
 
 from streamweave_lab.graph.values.casting import TRUTH_WORDS
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
 
 MISSING = frozenset({"", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "\\N"})
 """The texts that stand for a missing value."""

@@ -13,11 +13,12 @@ The *graph* is the pipeline that gets the items. It "needs values" in a column i
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from datetime import date, datetime
 from difflib import get_close_matches
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.connectors.formats import cell_values
 from streamweave_lab.connectors.formats.cell_values import Exact
@@ -47,9 +48,6 @@ from streamweave_lab.connectors.formats.record_types import Field, builder, fiel
 from streamweave_lab.connectors.formats.shared_types import TypeWatch, merges_texts
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.graph.fields.uses import NO_USES, FieldUses, Use
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
 
 __all__ = ["RowTypes", "Spelling"]
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple, NotRequired, Required, get_args, get_origin, get_type_hints
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple, NotRequired, Required, get_args, get_origin, get_type_hints
 
 import msgspec
 from typing_extensions import is_typeddict
@@ -17,9 +17,6 @@ from typing_extensions import is_typeddict
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.items.dict_rows import RowBuilder, dict_builder
 from streamweave_lab.typehints import signature_of
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 
 class Field(NamedTuple):

@@ -11,14 +11,10 @@ import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING
 
 from streamweave_lab.connectors.formats.cell_values import is_iso
 from streamweave_lab.connectors.formats.findings import Findings, listed
-from streamweave_lab.graph.fields.uses import Use
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.fields.uses import FieldUses, View
+from streamweave_lab.graph.fields.uses import FieldUses, Use, View
 
 Test = Callable[[Collection[str]], bool]
 """Says whether some of these cells make a difference."""

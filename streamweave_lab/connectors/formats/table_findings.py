@@ -8,17 +8,13 @@ warning only once for each value of `about`.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from streamweave_lab.connectors.formats.extra_rows import Row, Totals, has_label, is_units_row
+from streamweave_lab.connectors.formats.findings import Findings
+from streamweave_lab.connectors.formats.headers import Header
 from streamweave_lab.connectors.formats.typed_rows import TypedRows, has_defaults
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
-
-    from streamweave_lab.connectors.formats.findings import Findings
-    from streamweave_lab.connectors.formats.headers import Header
 
 _MAX_COLUMNS = 10_000
 """For how many columns the guessed kinds are kept."""

@@ -10,20 +10,17 @@ picked by index.
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections.abc import Callable, Iterator
 from datetime import UTC, date, datetime
 from functools import lru_cache, partial
 from importlib.util import find_spec
 from itertools import repeat
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from streamweave_lab.connectors.samples.recorded import Recorded, Speed, Timed
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, MissingExtraError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
 
 TOTAL = 336_776
 """How many rows the table has."""

@@ -8,10 +8,12 @@ says how long to wait for the next.
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections.abc import Callable, Iterator, Mapping
 from copy import copy
 from datetime import date
 from math import inf
-from typing import TYPE_CHECKING, Any, ClassVar
+from pathlib import Path
+from typing import Any, ClassVar
 
 from streamweave_lab.connector_base.checks import check_limit
 from streamweave_lab.durations import Duration
@@ -20,10 +22,6 @@ from streamweave_lab.graph.checks.user_functions import check_callback
 from streamweave_lab.graph.port import O_co
 from streamweave_lab.graph.source import END, Poll, Source, Wait, lag_and_idle_after
 from streamweave_lab.operators.replay.pace import Pace
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-    from pathlib import Path
 
 Speed = float | None
 """Seconds of recorded time per second of the clock; None for as fast as possible."""

@@ -21,20 +21,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from math import inf
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
+from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import BLOCKED, Timer, Turns
 from streamweave_lab.engine.core.node_rates import Gain, Load, Speed
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.walks import nodes_before
-
-if TYPE_CHECKING:
-    from streamweave_lab.engine.core.channel import Channel
-    from streamweave_lab.engine.core.runners.node import NodeRunner
 
 QUEUE_SECONDS = 0.5
 """The work that may wait for a node with slots, so that it never runs dry."""

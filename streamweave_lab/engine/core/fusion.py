@@ -16,9 +16,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence, Sized
 from operator import length_hint
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, cast
+from typing import Any, NamedTuple, Protocol, cast
 
+from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
+from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.columns.plan import ColumnsChannel
 from streamweave_lab.engine.core.fused_loop import Link, Program
 from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE, Turns
@@ -28,11 +30,6 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.operators.map import Filter, Map
 from streamweave_lab.operators.route import Route
-
-if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
-    from streamweave_lab.engine.core.channel import Channel
-
 
 CHAINED_TURNS = 60
 """After this many turns of the chain the nodes take theirs one by one, to show which of them needs the time."""

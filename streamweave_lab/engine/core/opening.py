@@ -10,7 +10,7 @@ A *turn* is one call of a node by the scheduler. A *shard* is one of the copies 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import Any, Protocol, cast
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.tuning import tuning_of
@@ -34,14 +34,11 @@ from streamweave_lab.engine.core.runners.streaming import StreamingRunner
 from streamweave_lab.engine.core.runners.waiting_node import AsyncRetryRunner, WaitingRunner
 from streamweave_lab.engine.core.snapshots.capture import UNREAD, Restorable, capture, restore
 from streamweave_lab.graph.node import Node
-from streamweave_lab.graph.port import DEFAULT_CAPACITY
+from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
 from streamweave_lab.graph.source import AsyncSource, Source
 from streamweave_lab.operators.clocked.delay import WaitingStep
 from streamweave_lab.operators.map import FlatMap, Map
 from streamweave_lab.operators.replay.replay import PacedAsyncReplay
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.port import Edge
 
 
 class Opened(Restorable, Turns, Protocol):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from enum import Enum
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.engine.questions.base import NodeQuestion
@@ -16,13 +16,11 @@ from streamweave_lab.engine.questions.profile import ProfileQuestion
 from streamweave_lab.engine.questions.routing import ask_run
 from streamweave_lab.engine.questions.state import StateQuestion
 from streamweave_lab.operators.contents.key_texts import key_text
+from streamweave_lab.status.document import Status
 from streamweave_lab.status.lateness.advice import lateness_in
 from streamweave_lab.status.lateness.answer import Lateness
-
-if TYPE_CHECKING:
-    from streamweave_lab.status.document import Status
-    from streamweave_lab.status.node_contents import NodeContents
-    from streamweave_lab.status.profile import Profile
+from streamweave_lab.status.node_contents import NodeContents
+from streamweave_lab.status.profile import Profile
 
 A = TypeVar("A")
 

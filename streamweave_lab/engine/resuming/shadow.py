@@ -12,27 +12,24 @@ from __future__ import annotations
 
 import copy
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from math import inf
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from streamweave_lab.clock import VirtualClock
+from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.interfaces import NO_ITEM, Fact, ItemsRefused, NodeSnapshot, RunFailed
 from streamweave_lab.engine.core.opening import open_nodes
 from streamweave_lab.engine.core.snapshots.first_values import throwaway_copy
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.starting.virtual_time import VirtualHost
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait
 from streamweave_lab.showing import show_text
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from streamweave_lab.config.model import Config
-    from streamweave_lab.graph.batch import Batch
-    from streamweave_lab.graph.graph import Graph
 
 _BATCH_ITEMS = 256
 _MAX_EMPTY_POLLS = 100

@@ -14,10 +14,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from decimal import Decimal
 from functools import reduce
-from typing import TYPE_CHECKING, Any, cast, get_args
+from typing import Any, cast, get_args
 
 from streamweave_lab.config.fields import leaves
 from streamweave_lab.config.messages import FieldProblem
+from streamweave_lab.config.model import Config
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.graph.fields.declarations import CONSTANT_TYPES, LISTS, Declaration, declared, why_no_constant
@@ -25,9 +26,6 @@ from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.values.node_warnings import current_node_warnings
 from streamweave_lab.showing import show
-
-if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
 
 Values = Mapping[str, Any]
 """The values of settings, by dotted name."""

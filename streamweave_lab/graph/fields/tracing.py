@@ -19,7 +19,7 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import islice, permutations
 from types import FunctionType
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from streamweave_lab.errors import ConfigError, NoSuchFieldError
 from streamweave_lab.graph.code.instructions import with_inner
@@ -32,12 +32,10 @@ from streamweave_lab.graph.fields.picking import expression_of, names_of
 from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound, settings_of
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.fields.uses import NO_USES, CellOrigin, FieldUses, GivesTexts, Use, View, merged
+from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.port import Edge, In, Out
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import STOP, edges_after
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.node import Node
-    from streamweave_lab.graph.port import Edge, In, Out
 
 _MAX_SEARCHED = 1000
 """How many entries of a container are examined at most. A larger one holds data."""

@@ -24,7 +24,9 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from streamweave_lab.actor import actor
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.diff import Plan
+from streamweave_lab.config.form import Form
 from streamweave_lab.config.history import History
+from streamweave_lab.config.model import Config
 from streamweave_lab.config.tuning import arguments_by_node, checked_value
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import AnyRun, take_verify
@@ -46,10 +48,6 @@ from streamweave_lab.showing import show
 from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.views.display import run_bundle
-
-if TYPE_CHECKING:
-    from streamweave_lab.config.form import Form
-    from streamweave_lab.config.model import Config
 
 T = TypeVar("T")
 

@@ -18,7 +18,7 @@ import threading
 import weakref
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import internals_of
@@ -37,10 +37,9 @@ with needing("run.serve()", "ops"):
     from streamweave_lab.http.server.tokens import Token, find_token
     from streamweave_lab.ops.metrics.series_limit import port_limit, report_folded
 
-if TYPE_CHECKING:
-    from types import TracebackType
+from types import TracebackType
 
-    from streamweave_lab.recording.past import Past
+from streamweave_lab.recording.past import Past
 
 _EXPOSED_MESSAGE = (
     "other machines can reach this address, and there is no token; give token_file= (or set STREAMWEAVE_TOKEN_FILE), "

@@ -9,13 +9,11 @@ import asyncio
 import getpass
 import os
 from collections import deque
-from typing import TYPE_CHECKING, Any
+from collections.abc import Awaitable, Callable
+from typing import Any
 
 from streamweave_lab.actor import acting
 from streamweave_lab.showing import LONGEST_ERROR, show_error, show_text
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
 
 LONGEST_REASON = 500
 """Characters; the same limit as over HTTP."""

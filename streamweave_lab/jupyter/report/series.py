@@ -7,17 +7,13 @@ those of each edge. The difference between two frames gives a rate.
 from __future__ import annotations
 
 from array import array
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from math import nan
-from typing import TYPE_CHECKING
 
 from streamweave_lab.jupyter.frames import frame
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from streamweave_lab.status.document import Status
+from streamweave_lab.status.document import Status
 
 _SHORTEST_SECONDS = 0.5
 """Over a shorter time, one batch looks like a high rate."""

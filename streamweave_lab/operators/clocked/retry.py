@@ -19,8 +19,9 @@ import math
 from collections.abc import Callable, Coroutine
 from itertools import islice
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, NotAwaitedError, user_failure
 from streamweave_lab.graph.batch import Batch
@@ -29,9 +30,6 @@ from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.operators.clocked.delay import PostponingStep, with_times
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.operators.function_base import FunctionNode, is_async
-
-if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
 
 _REPORT_EVERY = 60.0
 """The least seconds between two `node.retrying` events of a node."""

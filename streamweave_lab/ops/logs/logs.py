@@ -55,7 +55,8 @@ def log_to(
     `sink` is a path (appended to), a text stream, or a function that takes a line. It is used on a thread of its own,
     so that no run waits for it. `level` is "debug", "info", "warning" or "error". `profile` names the fields:
     "default" (timestamp, level, target, event, message, graph_id, node_id, port, request_id, trace_id, …), "ecs"
-    (Elastic Common Schema) or "otel" (OpenTelemetry's log data model).
+    (Elastic Common Schema) or "otel" (OpenTelemetry's log data model). Programs should read `code`, not `message`: it
+    says which case of an event this is, such as "disk_full" of a failure.
 
     `timestamp` is always the real time. In virtual time, as in `run_to_end()`, `virtual_seconds` is the time of the
     run, from 0 on.

@@ -10,16 +10,13 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.shard.commit import confirm_in
+from streamweave_lab.cluster.shard.writer import ShardWriter
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.outages import SAY_AFTER
-
-if TYPE_CHECKING:
-    from streamweave_lab.cluster.shard.writer import ShardWriter
-    from streamweave_lab.state.stores.database import TransactionalStore
+from streamweave_lab.state.stores.database import TransactionalStore
 
 CONFIRM_SECONDS = 2.0
 

@@ -19,9 +19,10 @@ from __future__ import annotations
 import sys
 from collections import defaultdict
 from contextlib import closing
-from typing import TYPE_CHECKING
+from pathlib import Path
 
-from streamweave_lab.connectors.files.byte_input import NOTHING_READ, Fingerprint
+from streamweave_lab.connector_base.splits.split import Steps
+from streamweave_lab.connectors.files.byte_input import NOTHING_READ, Fingerprint, LocalInput
 from streamweave_lab.connectors.files.follow.followed_files import (
     FILES_PER_STEP,
     Entry,
@@ -30,12 +31,6 @@ from streamweave_lab.connectors.files.follow.followed_files import (
     target_of,
 )
 from streamweave_lab.connectors.files.follow.rotated_names import log_of, name_before_rotation, uncompressed_name
-
-if TYPE_CHECKING:
-    from pathlib import Path
-
-    from streamweave_lab.connector_base.splits.split import Steps
-    from streamweave_lab.connectors.files.byte_input import LocalInput
 
 _BEGINNING_BYTES = 16 * 1024
 """How many bytes identify a file that has not been read."""

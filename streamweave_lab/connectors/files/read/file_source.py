@@ -9,13 +9,18 @@ paths and URLs that the user gave, and its `_files` finds the files there.
 from __future__ import annotations
 
 import os
+from collections.abc import Callable, Mapping
+from datetime import datetime
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
+from streamweave_lab.connector_base.splits.splits import Splits
+from streamweave_lab.connectors.files.file_set import File, FileSet, Paths
 from streamweave_lab.connectors.files.follow.follower import Follower, state_without_follow
 from streamweave_lab.connectors.files.places import STDIN
 from streamweave_lab.connectors.files.read.list_reader import ListReader
 from streamweave_lab.connectors.files.read.pipe_reader import PipeReader
+from streamweave_lab.connectors.files.read.reader import Reader
 from streamweave_lab.connectors.files.read.source_base import FileSourceBase
 from streamweave_lab.connectors.files.read.text_file import TextFile
 from streamweave_lab.connectors.files.urls import Url
@@ -27,14 +32,6 @@ from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
 from streamweave_lab.graph.port import Out
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-    from datetime import datetime
-
-    from streamweave_lab.connector_base.splits.splits import Splits
-    from streamweave_lab.connectors.files.file_set import File, FileSet, Paths
-    from streamweave_lab.connectors.files.read.reader import Reader
 
 T = TypeVar("T")
 

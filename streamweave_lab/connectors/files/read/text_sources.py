@@ -6,13 +6,15 @@ makes a parser for each file in `_new_parser`.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
+from datetime import datetime
 from decimal import Decimal
 from types import GenericAlias
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from typing_extensions import TypeVar
 
+from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.formats.column_types import Spelling
 from streamweave_lab.connectors.formats.columns import bare
@@ -24,6 +26,7 @@ from streamweave_lab.connectors.formats.headers import HeaderOptions
 from streamweave_lab.connectors.formats.json_dates import JSONDates
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
 from streamweave_lab.connectors.formats.record_types import check_types, field_names, fields_of, with_added
+from streamweave_lab.connectors.formats.text_parser import TextParser
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
@@ -31,13 +34,6 @@ from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, named_time_of
 from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts
 from streamweave_lab.graph.on_columns import GivesColumns, Wanted
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Sequence
-    from datetime import datetime
-
-    from streamweave_lab.connectors.files.file_set import Paths
-    from streamweave_lab.connectors.formats.text_parser import TextParser
 
 Value = TypeVar("Value", default=Any)
 Row = TypeVar("Row", default=dict[str, Any])

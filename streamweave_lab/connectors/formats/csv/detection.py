@@ -9,14 +9,12 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from typing import TYPE_CHECKING, Any, NamedTuple
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple
 
 from streamweave_lab.connectors.formats.cell_values import is_number
 from streamweave_lab.connectors.formats.csv.records import CSVRecords, Dialect, Record
 from streamweave_lab.connectors.formats.headers import has_names, kind_of, simplified
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
 
 _DELIMITERS = ",;\t|"
 _NEXT_FIELD = re.compile(r"[;\t]|,[^\d ]")

@@ -9,13 +9,11 @@ from __future__ import annotations
 import csv
 import re
 from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from importlib.util import find_spec, module_from_spec
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from streamweave_lab.connectors.formats.headers import kind_of
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
 
 _LONGEST_RECORD = 16 * 2**20
 """How many characters are held at most of an "open" record: one whose quote has not been closed yet."""

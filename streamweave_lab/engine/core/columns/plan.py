@@ -12,19 +12,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.engine.core.channel import Channel, Entry
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import facts_of, overridden_hooks
 from streamweave_lab.graph.fields.times import named_time_of
+from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.on_columns import GivesColumns, OnColumns, TakesColumns, Wanted, as_rows
+from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import STOP, edges_after
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.node import Node
-    from streamweave_lab.graph.port import Edge
 
 _BETWEEN_SHARDS = "items travel between shards as rows"
 _SUBCLASS = "a subclass may expect them"

@@ -17,18 +17,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
+from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch, plain_times
+from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.operators.keyed.keyed_step import KeyedStep
 from streamweave_lab.operators.values.exact_time import granularity
-
-if TYPE_CHECKING:
-    from streamweave_lab.engine.core.runners.node import NodeRunner
-    from streamweave_lab.graph.graph import Graph
 
 
 class ItemWatermarks:

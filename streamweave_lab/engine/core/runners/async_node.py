@@ -25,8 +25,10 @@ from collections.abc import Iterable
 from functools import cached_property, partial
 from itertools import groupby, takewhile
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from streamweave_lab.config.tuning import Arguments
+from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.failures.contained_exits import is_loop_ending, start_task
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, NodeSnapshot, Turns
 from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -34,10 +36,6 @@ from streamweave_lab.engine.core.runners.pending_calls import MOST_ABANDONED, SL
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.graph.node import Node
-
-if TYPE_CHECKING:
-    from streamweave_lab.config.tuning import Arguments
-    from streamweave_lab.engine.core.channel import Channel
 
 _GRACE_SECONDS = 1.0
 """How long a call that has timed out may clean up before its item leaves."""

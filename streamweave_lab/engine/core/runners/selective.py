@@ -10,13 +10,9 @@ all inputs. Barriers are numbered, and `core.epoch` is the number of the newest 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
-
-if TYPE_CHECKING:
-    from streamweave_lab.engine.core.channel import Channel
 
 
 class SelectiveRunner(NodeRunner):

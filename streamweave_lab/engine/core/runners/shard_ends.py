@@ -12,16 +12,13 @@ watermark without a time means that the sender is idle.
 from __future__ import annotations
 
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.graph.batch import Barrier, Watermark
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.batch import Batch
-    from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.batch import Barrier, Batch, Watermark
+from streamweave_lab.graph.node import Node
 
 
 class SendingEndRunner(NodeRunner):

@@ -15,12 +15,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 from math import inf
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from streamweave_lab.engine.core.event_time.downtime import active_until_mark
 from streamweave_lab.engine.core.event_time.watermarks import Frontier
 from streamweave_lab.engine.core.failures.reopening import restarts_from_snapshot
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
 from streamweave_lab.engine.core.snapshots.code_marks import CODE, code_at_the_start
@@ -34,9 +35,6 @@ from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.supervision import ESCALATE
 from streamweave_lab.operators.values.copies import at_once, copy_state
 from streamweave_lab.showing import show_error
-
-if TYPE_CHECKING:
-    from streamweave_lab.engine.core.runners.node import NodeRunner
 
 UNREAD = "unread"
 """The key of what was on its way to a node when it moved to another shard of a cluster.

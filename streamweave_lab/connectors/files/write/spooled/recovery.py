@@ -21,17 +21,14 @@ from collections.abc import Generator, Iterable
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from streamweave_lab.connector_base.destination import begun_anew
+from streamweave_lab.connector_base.undoable import Mark
 from streamweave_lab.connectors.files.write.file_names import numbered_file
 from streamweave_lab.connectors.files.write.growing_file import replace_durably
 from streamweave_lab.connectors.files.write.spooled.spools import BLOCK, Part, Spools
 from streamweave_lab.errors import StateError
-
-if TYPE_CHECKING:
-    from streamweave_lab.connector_base.undoable import Mark
-    from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.node import Node
 
 _UNREADABLE = (ValueError, EOFError, lzma.LZMAError, zlib.error)
 """The errors of reading a damaged file."""
