@@ -13,9 +13,10 @@ from __future__ import annotations
 
 import re
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta
+from difflib import get_close_matches
 from functools import partial
 from itertools import islice
 from math import isfinite
@@ -110,6 +111,18 @@ def show_frames(error: BaseException) -> str:
 def how_many(count: int, what: str) -> str:
     """Return a number with its noun, such as "1 item" or "2,000 items"."""
     return f"{count:,} {what}{'' if count == 1 else 's'}"
+
+
+def some_of(texts: Sequence[str], most: int) -> str:
+    """Return the first texts with commas between them, and how many more there are."""
+    more = f" and {len(texts) - most:,} more" if len(texts) > most else ""
+    return ", ".join(texts[:most]) + more
+
+
+def did_you_mean(name: str, known: Iterable[str], otherwise: str, spelt: Callable[[str], str] = str) -> str:
+    """Return the question whether the most similar known name was meant; `otherwise` if none is similar."""
+    close = get_close_matches(name, known, n=1)
+    return f"did you mean {spelt(close[0])}?" if close else otherwise
 
 
 def error_chain(error: BaseException) -> Iterator[BaseException]:

@@ -13,7 +13,6 @@ import sys
 import traceback
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from difflib import get_close_matches
 from pathlib import Path
 from typing import NoReturn
 
@@ -32,7 +31,7 @@ from streamweave_lab.errors import (
     StreamweaveError,
 )
 from streamweave_lab.installation import PACKAGE_FOLDER
-from streamweave_lab.showing import how_many
+from streamweave_lab.showing import did_you_mean, how_many, some_of
 
 CLI_OPTIONS = {
     r"start without resume=": "start with --fresh",
@@ -131,12 +130,8 @@ def list_problems(source: str, problems: tuple[str, ...]) -> str:
 def suggest(name: str, known: Iterable[str]) -> str:
     """Return a hint for a message about an unknown `name`: the most similar known name, or all of them."""
     names = list(dict.fromkeys(each for each in known if not each.startswith("_")))
-    if near := get_close_matches(name, names, n=1):
-        return f"did you mean {near[0]!r}?"
-    if not names:
-        return "there is nothing"
-    more = f" and {len(names) - _MAX_LISTED_NAMES} more" if len(names) > _MAX_LISTED_NAMES else ""
-    return f"there are {', '.join(names[:_MAX_LISTED_NAMES])}{more}"
+    listed = f"there are {some_of(names, _MAX_LISTED_NAMES)}" if names else "there is nothing"
+    return did_you_mean(name, names, listed, repr)
 
 
 def _message(error: Exception) -> str:

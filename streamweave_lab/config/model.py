@@ -187,7 +187,7 @@ class Config(BaseModel):
         that was passed to the class.
         """
         places = dict(self._origin.places) if self._origin else dict.fromkeys(self.model_fields_set, "code")
-        return {name: _place_of(name, places) for name in values_of(self)}
+        return {name: place_of(name, places) for name in values_of(self)}
 
     def public(self) -> dict[str, Any]:
         """Return all values, ready for JSON, with "**********" instead of each secret."""
@@ -324,7 +324,7 @@ def _environ(origin: Origin | None) -> Mapping[str, str]:
     return os.environ if origin is None or origin.environ is None else origin.environ
 
 
-def _place_of(name: str, places: Mapping[str, str]) -> str:
+def place_of(name: str, places: Mapping[str, str]) -> str:
     """Return the source of a field, or of the nearest section around it that has one; otherwise "default"."""
     while name and name not in places:
         name = name.rpartition(".")[0]

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from difflib import get_close_matches
 from os import PathLike
 from typing import TYPE_CHECKING, Any, Literal, overload
 
@@ -29,6 +28,7 @@ from streamweave_lab.graph.own_names import OwnNames
 from streamweave_lab.graph.port import ClosedPath
 from streamweave_lab.graph.quiet import Quiet, as_quiet
 from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisions
+from streamweave_lab.showing import did_you_mean
 from streamweave_lab.tracebacks.frames import without_own_frames
 
 if TYPE_CHECKING:
@@ -127,8 +127,7 @@ class Graph(OwnNames):
 
     def __getitem__(self, name: str) -> Node:
         if name not in self.nodes:
-            close = get_close_matches(name, self.nodes, n=1)
-            hint = f"did you mean {close[0]}?" if close else f"its nodes are {', '.join(self.nodes)}"
+            hint = did_you_mean(name, self.nodes, f"its nodes are {', '.join(self.nodes)}")
             raise KeyError(f"graph {self.name!r} has no node {name!r}; {hint}")
         return self.nodes[name]
 

@@ -53,22 +53,22 @@ class Witness:
         for node in status.nodes:
             total = node.busy_seconds + node.blocked_seconds + node.idle_seconds
             # The test's clock advances each time it is read, so the sum is slightly later than the run's time.
-            _require(abs(total - status.uptime) < 1e-4, f"{node.name}: {total} s accounted for, of {status.uptime} s")
+            require(abs(total - status.uptime) < 1e-4, f"{node.name}: {total} s accounted for, of {status.uptime} s")
 
     def _check_frontier(self, place: str, time: float) -> None:
         before = self._frontiers.get(place, -inf)
-        _require(time >= before, f"the frontier of {place} went back from {before} to {time}")
+        require(time >= before, f"the frontier of {place} went back from {before} to {time}")
         self._frontiers[place] = time
 
 
 def check_edge(channel: Channel) -> None:
     """Check the item counts of one edge. Raises: AssertionError."""
     in_queue = sum(len(entry) for entry in channel.queue if isinstance(entry, Batch))
-    _require(channel.queued == in_queue, f"{channel.name} counts {channel.queued} items and has {in_queue}")
-    _require(channel.queued <= channel.capacity, f"{channel.name} holds {channel.queued} of {channel.capacity} items")
-    _require(channel.peak <= channel.capacity, f"{channel.name} once held {channel.peak} of {channel.capacity} items")
+    require(channel.queued == in_queue, f"{channel.name} counts {channel.queued} items and has {in_queue}")
+    require(channel.queued <= channel.capacity, f"{channel.name} holds {channel.queued} of {channel.capacity} items")
+    require(channel.peak <= channel.capacity, f"{channel.name} once held {channel.peak} of {channel.capacity} items")
     accounted = channel.received + channel.queued + channel.dropped
-    _require(channel.sent == accounted, f"{channel.name}: {channel.sent} items sent, {accounted} accounted for")
+    require(channel.sent == accounted, f"{channel.name}: {channel.sent} items sent, {accounted} accounted for")
 
 
 def check_node(runner: NodeRunner) -> None:
@@ -76,21 +76,22 @@ def check_node(runner: NodeRunner) -> None:
     name = runner.node.name
     for port, items in runner.items_in.items():
         received = sum(channel.received for channel in runner.ins if channel.port == port)
-        _require(items == received, f"{name}.{port} counts {items} items, its edges {received}")
+        require(items == received, f"{name}.{port} counts {items} items, its edges {received}")
     for port, channels in runner.outs.items():
         edges = (each for each in channels if isinstance(each, Channel))  # the others only copy items for a viewer
         for channel in edges:
             sent = runner.items_out[port]
             # `channel.sent` lacks the items that still wait for room. `left` counts those and the queued ones.
             arrived = channel.sent + channel.left - channel.queued
-            _require(sent == arrived, f"{name}.{port}: {sent} items sent, {arrived} on {channel.name}")
+            require(sent == arrived, f"{name}.{port}: {sent} items sent, {arrived} on {channel.name}")
     if isinstance(runner, AsyncRunner):  # the node awaits a call for each item, several at a time
         limit = max(runner.node.concurrency, runner.most_slots)  # a lower concurrency cancels no call
-        _require(runner.in_flight <= limit, f"{name} awaits {runner.in_flight} items, of at most {limit}")
+        require(runner.in_flight <= limit, f"{name} awaits {runner.in_flight} items, of at most {limit}")
         # `in_slots` counts the items inside the node: up to `limit` in calls, and as many results that wait to be sent.
-        _require(runner.in_slots() <= 2 * limit, f"{name} keeps {runner.in_slots()} items, of at most {2 * limit}")
+        require(runner.in_slots() <= 2 * limit, f"{name} keeps {runner.in_slots()} items, of at most {2 * limit}")
 
 
-def _require(condition: bool, message: str) -> None:
+def require(condition: bool, message: str) -> None:
+    """Raise AssertionError unless the condition holds, also under `python -O`."""
     if not condition:
         raise AssertionError(message)

@@ -20,6 +20,7 @@ from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.state.store import Checkpoint, EncodedState, Store
 from streamweave_lab.state.stores.database import TransactionalStore
 from streamweave_lab.state.stores.folder import FolderStore
+from streamweave_lab.testing.laws import require
 
 MakeStore = Callable[[], Store]
 
@@ -77,7 +78,7 @@ def _empty_at_first(make_store: MakeStore, graph: str) -> None:
     _require_equal(store.latest(graph), None, "latest() of a graph without checkpoints")
     _require_equal(store.list(graph), (), "list() of a graph without checkpoints")
     _require_raises(lambda: store.read(graph, 1), "read() of a missing checkpoint")
-    _require(store.verify(graph, 1) != (), "verify() of a missing checkpoint must say that it is missing")
+    require(store.verify(graph, 1) != (), "verify() of a missing checkpoint must say that it is missing")
     store.close()
 
 
@@ -104,8 +105,8 @@ def _ids_only_grow(make_store: MakeStore, graph: str) -> None:
     ids += [store.write(example(other)).id for other in (graph, f"{graph}2")]
     ids.append(store.write(replace(example(graph), id=ids[-1] + 10)).id)  # a caller may choose a higher id itself
     ids.append(store.write(example(graph)).id)
-    _require(ids[0] > 0, f"the first id is {ids[0]}; it must be at least 1")
-    _require(ids == sorted(set(ids)), f"ids must grow, also after pruning and reopening; they were {ids}")
+    require(ids[0] > 0, f"the first id is {ids[0]}; it must be at least 1")
+    require(ids == sorted(set(ids)), f"ids must grow, also after pruning and reopening; they were {ids}")
     _require_raises(lambda: store.write(replace(example(graph), id=ids[-1])), "write() with an id that is already used")
     store.close()
 
@@ -148,7 +149,7 @@ def _failed_write_leaves_nothing(make_store: MakeStore, graph: str) -> None:
     not_json = replace(example(graph), config={"not JSON": object()})
     _require_raises(lambda: store.write(not_json), "write() of a configuration that is not JSON")
     _require_equal([one.id for one in store.list(graph)], [info.id], "the list of ids after a failed write()")
-    _require(store.write(example(graph)).id > info.id, "write() must work again after a failed one")
+    require(store.write(example(graph)).id > info.id, "write() must work again after a failed one")
     store.close()
 
 
@@ -180,7 +181,7 @@ def _one_lease_at_a_time(make_store: MakeStore, graph: str) -> None:
     lease.leave()
     lease.leave()  # leaving twice must do no harm
     after = second.hold(graph)
-    _require(after.write(example(graph, 2)).id > written.id, "ids must grow from one lease to the next")
+    require(after.write(example(graph, 2)).id > written.id, "ids must grow from one lease to the next")
     _require_raises(lambda: lease.write(example(graph, 3)), "write() by a lease that was left", StoreHeldError)
     _require_equal(len(first.list(graph)), 2, "the number of checkpoints after a refused write()")
     after.leave()
@@ -216,31 +217,26 @@ def _finds_damage(make_store: MakeStore, graph: str, name: str, damage: Damage) 
     latest = store.latest(graph)
     _require_equal(latest and latest.id, middle, f"{name}: the id of latest(), which must skip damaged checkpoints,")
     skipped = latest.passed_over if latest else ()  # a text for each damaged checkpoint that was newer
-    _require(
+    require(
         len(skipped) == 1 and str(new) in skipped[0],
         f"{name}: latest() must name the damaged checkpoint in passed_over, which is {skipped}",
     )
     _require_raises(lambda: store.read(graph, new), f"{name}: read() of the damaged checkpoint")
-    _require(store.verify(graph, new) != (), f"{name}: verify() must say what is damaged")
+    require(store.verify(graph, new) != (), f"{name}: verify() must say what is damaged")
     problems = {info.id: bool(info.problems) for info in store.list(graph)}
     _require_equal(problems, {new: True, middle: False, old: False}, f"{name}: which ids have problems in list()")
     _require_equal(
         store.prune(graph, 1), (old,), f"{name}: the result of prune(keep=1), which counts undamaged ones only,"
     )
     newest = store.write(example(graph, 4)).id
-    _require(newest > new, f"{name}: the id of a damaged checkpoint must not be used again")
+    require(newest > new, f"{name}: the id of a damaged checkpoint must not be used again")
     deleted = tuple(sorted((new, middle), reverse=True))
     _require_equal(store.prune(graph, 1), deleted, f"{name}: the result of prune(keep=1) after a newer checkpoint")
     store.close()
 
 
-def _require(condition: bool, sentence: str) -> None:
-    if not condition:
-        raise AssertionError(sentence)
-
-
 def _require_equal(actual: Any, expected: Any, what: str) -> None:
-    _require(actual == expected, f"{what} is {actual!r}; it must be {expected!r}")
+    require(actual == expected, f"{what} is {actual!r}; it must be {expected!r}")
 
 
 def _require_raises(call: Callable[[], object], what: str, error: type[Exception] = StateError) -> None:

@@ -28,6 +28,7 @@ from streamweave_lab.cli.options import (
     remote_run,
 )
 from streamweave_lab.cli.output import put_json, put_table, say, settings, when
+from streamweave_lab.config.model import place_of
 from streamweave_lab.errors import ConfigError
 
 if TYPE_CHECKING:
@@ -91,7 +92,7 @@ def show(
     if as_json:
         put_json(document)
         return
-    rows = [(name, value, _source_of(name, sources), "live" if name in live else "") for name, value in values]
+    rows = [(name, value, place_of(name, sources), "live" if name in live else "") for name, value in values]
     if not rows:
         say("there are no settings, and nothing is tuned")
         return
@@ -275,13 +276,6 @@ def _saved_versions(path: Path) -> list[dict[str, Any]]:
     if not path.exists():
         raise ConfigError(str(path), ("there is no such file; name the one that was given to `run --history`",))
     return [version.public() for version in Journal(path, graph=None).versions()]  # of whichever graph
-
-
-def _source_of(name: str, sources: dict[str, str]) -> str:
-    """Return where a setting came from. If `sources` lacks "sink.path", the entry of "sink" counts."""
-    while name and name not in sources:
-        name = name.rpartition(".")[0]
-    return sources.get(name, "default")
 
 
 def _summary(version: dict[str, Any]) -> str:

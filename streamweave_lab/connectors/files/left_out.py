@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from streamweave_lab.connectors.files.not_data import LeftOut, original_of
 from streamweave_lab.graph.node import Node
+from streamweave_lab.showing import some_of
 
 TRANSIENT = (LeftOut.UNFINISHED, LeftOut.LOCK)
 """Such files come and go in a followed folder."""
@@ -20,10 +21,7 @@ _NAMES_SHOWN = 3
 
 def describe_left_out(left_out: Mapping[LeftOut, Sequence[str]]) -> str:
     """Describe the file names that are left out for each reason (a `LeftOut`), as in "backups such as a.bak, a~"."""
-    parts = []
-    for why, names in left_out.items():
-        more = f" and {len(names) - _NAMES_SHOWN:,} more" if len(names) > _NAMES_SHOWN else ""
-        parts.append(f"{why.value} such as {', '.join(sorted(names)[:_NAMES_SHOWN])}{more}")
+    parts = (f"{why.value} such as {some_of(sorted(names), _NAMES_SHOWN)}" for why, names in left_out.items())
     return "; ".join(parts)
 
 

@@ -16,7 +16,6 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from datetime import date, datetime
-from difflib import get_close_matches
 from functools import cache
 from typing import Any
 
@@ -48,6 +47,7 @@ from streamweave_lab.connectors.formats.record_types import Field, builder, fiel
 from streamweave_lab.connectors.formats.shared_types import TypeWatch, merges_texts
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.graph.fields.uses import NO_USES, FieldUses, Use
+from streamweave_lab.showing import did_you_mean
 
 __all__ = ["RowTypes", "Spelling"]
 
@@ -449,8 +449,7 @@ def _check_given(given: Mapping[str, Any], names: Sequence[str]) -> None:
     """Raise ValueError if the mapping in `types=` names a column that the table lacks."""
     for name in given:
         if name not in names:
-            close = get_close_matches(name, names, n=1)
-            remedy = f"did you mean {close[0]!r}?" if close else "leave it out, or name the columns with columns="
+            remedy = did_you_mean(name, names, "leave it out, or name the columns with columns=", repr)
             raise ValueError(f"types= has {name!r}, which is none of the columns {_listed(names)}; {remedy}")
 
 

@@ -10,6 +10,8 @@ from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from streamweave_lab.showing import some_of
+
 _NAMES_SHOWN = 5
 
 
@@ -68,5 +70,4 @@ class Findings:
 
 def listed(names: list[str], most: int = _NAMES_SHOWN) -> str:
     """Return the first names of columns, for a message."""
-    more = f" and {len(names) - most:,} more" if len(names) > most else ""
-    return ", ".join(map(repr, names[:most])) + more
+    return some_of([repr(name) for name in names], most)

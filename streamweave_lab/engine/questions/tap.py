@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass
-from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from typing import Any
 
@@ -19,7 +18,7 @@ from streamweave_lab.engine.questions.port_listeners import PortListener, attach
 from streamweave_lab.graph.batch import Batch, plain_times
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.showing import show_text
+from streamweave_lab.showing import did_you_mean, show_text
 
 _SEARCHED_CHARACTERS = 100_000
 """How many characters of an item are searched for secrets. A longer item is cut there."""
@@ -151,7 +150,6 @@ def ports_to_tap(graph: Graph, pattern: str, n: int, seconds: float | None, ever
     ports = list(outputs_by_port(graph))
     matching = [port for port in ports if fnmatchcase(port, pattern)]
     if not matching:
-        similar = get_close_matches(pattern, ports, n=1)
-        hint = f"did you mean {similar[0]!r}?" if similar else f"there is {', '.join(ports)}"
+        hint = did_you_mean(pattern, ports, f"there is {', '.join(ports)}", repr)
         raise ValueError(f"no drawn port of run {graph.name!r} fits {pattern!r}; {hint}")
     return matching

@@ -15,7 +15,7 @@ from streamweave_lab.engine.core.snapshots.code_marks import nodes_with_new_code
 from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
-from streamweave_lab.showing import printable
+from streamweave_lab.showing import printable, some_of
 from streamweave_lab.status.document import EventStatus
 
 OLD_RESULTS = "earlier results are from the old code"
@@ -65,8 +65,7 @@ def what_is_new(graph: Graph, snapshots: Mapping[str, NodeSnapshot]) -> str:
 
 
 def _listed(names: list[str]) -> str:
-    more = len(names) - _MAX_NAMES
-    return ", ".join(names[:_MAX_NAMES]) + (f" and {more:,} more" if more > 0 else "")
+    return some_of(names, _MAX_NAMES)
 
 
 def say_under_the_cell(run: str, line: str, *, is_warning: bool = False) -> None:

@@ -14,7 +14,7 @@ from streamweave_lab.engine.tracing.steps import Recording, Step
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.items.redaction import redact_item, show_item
-from streamweave_lab.showing import DATES_BEGIN, how_many
+from streamweave_lab.showing import DATES_BEGIN, how_many, some_of
 from streamweave_lab.views.display import picture_of
 
 if TYPE_CHECKING:
@@ -213,5 +213,4 @@ class Trace:
 
 
 def _some(numbers: list[int]) -> str:
-    first = ", ".join(map(str, numbers[:10]))
-    return first if len(numbers) <= 10 else f"{first} and {len(numbers) - 10:,} more"
+    return some_of([str(number) for number in numbers], 10)

@@ -18,7 +18,6 @@ from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
-from difflib import get_close_matches
 from math import inf
 from typing import Any
 from urllib.parse import quote
@@ -44,6 +43,7 @@ from streamweave_lab.http.server.table_threads import TableThreads
 from streamweave_lab.http.server.tokens import Token
 from streamweave_lab.ops.metrics import prometheus
 from streamweave_lab.recording.past import Past
+from streamweave_lab.showing import did_you_mean
 from streamweave_lab.status import health
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.shards.problems import health_text
@@ -395,10 +395,7 @@ def _describe_error(body: type[Body], error: ErrorDetails) -> str:
         case "missing":
             return f"{member}: is missing"
         case "extra_forbidden":
-            similar_names = get_close_matches(member, body.model_fields, n=1)
-            remedy = (
-                f"did you mean {similar_names[0]}?" if similar_names else f"use one of {', '.join(body.model_fields)}"
-            )
+            remedy = did_you_mean(member, body.model_fields, f"use one of {', '.join(body.model_fields)}")
             return f"{member}: is not known; {remedy}"
     return f"{member}: {error['msg']}"
 

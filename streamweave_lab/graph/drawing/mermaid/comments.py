@@ -23,6 +23,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.drawing.mermaid.export import DEFAULT_MODE, MODES, NUMBERS, Binding, MermaidNotes, unquoted
 from streamweave_lab.graph.drawing.shape import EdgeShape, split_port
 from streamweave_lab.graph.supervision import Policy, Supervision
+from streamweave_lab.showing import did_you_mean
 
 _KEYWORDS = (
     "begin",
@@ -156,6 +157,8 @@ class Comments:
         self.lines.setdefault(binding, line_number)
 
     def _read_node(self, arguments: str, line_number: int) -> None:
+        if not arguments.strip():
+            raise GraphError("write the name of a node after `node`")
         node, *assignments = arguments.split()
         self.lines.setdefault(("node", node), line_number)
         properties = {key: value for key, _, value in (assignment.partition("=") for assignment in assignments)}
@@ -213,6 +216,5 @@ def _parse_shard(text: str) -> tuple[int, int]:
 def _one_of(known: tuple[str, ...], given: str, what: str) -> str:
     """Return `given` if it is among `known`. Raises: GraphError that says it is not `what`."""
     if given not in known:
-        close = get_close_matches(given, known, n=1)
-        raise GraphError(f"{given!r} is not {what}; " + (f"did you mean {close[0]}?" if close else ", ".join(known)))
+        raise GraphError(f"{given!r} is not {what}; {did_you_mean(given, known, ', '.join(known))}")
     return given
