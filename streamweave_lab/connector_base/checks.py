@@ -6,14 +6,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from streamweave_lab.connector_base.output_paths import check_mode_and_limits
 from streamweave_lab.errors import GraphError
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.node import Node
-
+from streamweave_lab.graph.node import Node
 
 _SKIP_FILE_CHECKS = ContextVar("skip_file_checks", default=False)
 

@@ -6,14 +6,10 @@ the next run sends a second one for the same window. Deployments and restarts us
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from streamweave_lab.graph.code.origins import is_package_module
+from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.graph import Graph
 
 _END_HOOKS = ("finished", "on_timer", "on_timeout")
 """A user's node that defines one of these methods may send results when its inputs end."""

@@ -11,10 +11,9 @@ adapt itself to its shard in three hooks, for example to write a file of its own
 from __future__ import annotations
 
 from copy import copy
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-if TYPE_CHECKING:
-    from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.node import Node
 
 
 class Placement(NamedTuple):

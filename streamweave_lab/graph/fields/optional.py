@@ -7,16 +7,13 @@ the field may be optional. The answer comes from walking upstream to the nodes t
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import TYPE_CHECKING
 
 from streamweave_lab.graph.facts import facts_of
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.on_columns import GivesColumns
+from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.walks import edges_before
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.graph import Graph
-    from streamweave_lab.graph.node import Node
-    from streamweave_lab.graph.port import Edge
 
 
 class Presence(IntEnum):

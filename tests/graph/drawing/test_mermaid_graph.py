@@ -155,3 +155,8 @@ def test_what_the_registry_makes_must_be_a_node_of_that_name():
 def test_a_cycle_is_refused_as_in_any_graph():
     text = FLOW.replace("double --> kept", "double --> kept\n    double --> double")
     assert mentions(refused(text), "a cycle of one node")
+
+
+def test_a_comment_about_a_node_without_its_name_is_refused():
+    with pytest.raises(GraphError, match="line 2: write the name of a node"):
+        sw.Graph.from_mermaid("flowchart LR\n%% streamweave: node\na --> b\n", {})

@@ -20,19 +20,16 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from itertools import islice
 from math import inf
 from operator import length_hint
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from streamweave_lab.engine.core.event_time.watermark_jumps import Advances
 from streamweave_lab.graph.batch import Barrier, Batch, BehindTime, Watermark, all_behind
+from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.event_time import event_times
+from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import edges_before
 from streamweave_lab.operators.values.exact_time import Grid, grid_of
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.graph import Graph
-    from streamweave_lab.graph.node import Node
-
 
 K = TypeVar("K", bound=Hashable)
 

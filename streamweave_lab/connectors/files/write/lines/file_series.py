@@ -16,15 +16,16 @@ written. But each entry is on the disk before its lines, so `resume` can find th
 from __future__ import annotations
 
 import os
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
 from threading import Lock
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 from uuid import uuid4
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.write.file_names import next_number, numbered_file
-from streamweave_lab.connectors.files.write.growing_file import TAIL, GrowingFile, digest
+from streamweave_lab.connectors.files.write.growing_file import TAIL, Change, GrowingFile, digest
 from streamweave_lab.connectors.files.write.lines.moved_files import (
     LineCount,
     count_lines,
@@ -33,14 +34,9 @@ from streamweave_lab.connectors.files.write.lines.moved_files import (
     remove_bytes,
 )
 from streamweave_lab.connectors.files.write.lines.record import Entry, Record
+from streamweave_lab.graph.node import Node
 from streamweave_lab.state.file_errors import explained
 from streamweave_lab.state.system_files import may_be_open, move_own_file
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
-    from streamweave_lab.connectors.files.write.growing_file import Change
-    from streamweave_lab.graph.node import Node
 
 _SECONDS_TO_RECREATE = 1.0
 """How many seconds a program that renamed the file has to create the next one. logrotate expects to do this itself."""
