@@ -14,11 +14,12 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from math import inf
-from typing import Literal, get_args
+from typing import Any, Literal, get_args
 
+from streamweave_lab.graph.drawing.shape import split_port
 from streamweave_lab.graph.split_facts import SplitState
 from streamweave_lab.status.counters import COUNTERS
-from streamweave_lab.status.document import EdgeStatus, NodeStatus, RunState, ShardState, Status
+from streamweave_lab.status.document import RunState, ShardState, Status
 from streamweave_lab.status.ending import how_ended
 
 # --- Read the numbers ---
@@ -42,33 +43,36 @@ def of_nodes(field: str) -> Callable[[Status], Rows]:
 
 def of_edges(field: str) -> Callable[[Status], Rows]:
     """Return a reader for a field of each EdgeStatus, labelled with the input port at the end of the edge."""
-    return lambda status: (((status.graph, *_target(edge)), getattr(edge, field)) for edge in status.edges)
+    return lambda status: (((status.graph, *split_port(edge.target)), getattr(edge, field)) for edge in status.edges)
 
 
-def of_checkpoint(field: str) -> Callable[[Status], Rows]:
-    """Return a reader for a field of the CheckpointStatus, if the run has a store."""
-    return lambda status: [((status.graph,), getattr(status.checkpoint, field, None))]
+def of_run(path: str) -> Callable[[Status], Rows]:
+    """Return a reader for a field such as "drain.seconds". It has no number while the Status lacks that part."""
+
+    def read(status: Status) -> Rows:
+        value: Any = status
+        for field in path.split("."):
+            value = None if value is None else getattr(value, field)
+        return [((status.graph,), int(value) if isinstance(value, bool) else value)]
+
+    return read
 
 
-def items_received(status: Status) -> Rows:
-    """Return the items received on each input port."""
-    for node in status.nodes:
-        for port, count in node.items_in.items():
-            yield (status.graph, node.name, port), count
-
-
-def items_sent(status: Status) -> Rows:
-    """Return the items sent on each output port."""
-    for node in status.nodes:
-        for port, count in node.items_out.items():
-            yield (status.graph, node.name, port), count
+def of_ports(field: str) -> Callable[[Status], Rows]:
+    """Return a reader for a field of each NodeStatus that has a count for each port."""
+    return lambda status: (
+        ((status.graph, node.name, port), count)
+        for node in status.nodes
+        for port, count in getattr(node, field).items()
+    )
 
 
 def node_times(status: Status) -> Rows:
     """Return how many seconds each node was busy, idle and blocked."""
     for node in status.nodes:
-        for state, seconds in _seconds_by_state(node):
-            yield (status.graph, node.name, state), seconds
+        yield (status.graph, node.name, "busy"), node.busy_seconds
+        yield (status.graph, node.name, "idle"), node.idle_seconds
+        yield (status.graph, node.name, "blocked"), node.blocked_seconds
 
 
 def newest_event_times(status: Status) -> Rows:
@@ -76,9 +80,7 @@ def newest_event_times(status: Status) -> Rows:
     newest_by_node: dict[str, float] = {}
     senders: dict[str, list[str]] = {}
     for edge in status.edges:
-        receiver, _ = _target(edge)
-        sender = edge.source.rpartition(".")[0]  # the ends of an edge are named "node.port"
-        senders.setdefault(receiver, []).append(sender)
+        senders.setdefault(edge.receiver, []).append(edge.sender)
     for node in status.nodes:  # a Status lists each node after those that send to it
         candidates = [newest_by_node[sender] for sender in senders.get(node.name, ()) if sender in newest_by_node]
         if node.newest is not None:
@@ -91,11 +93,10 @@ def newest_event_times(status: Status) -> Rows:
 def frontier_lags(status: Status) -> Rows:
     """Return how many seconds the frontier of each node is behind the newest event time."""
     frontiers = {node.name: node.frontier for node in status.nodes}
-    for labels, time in newest_event_times(status):
-        _, node_name = labels
+    for (graph, node_name), time in newest_event_times(status):
         frontier = frontiers[node_name]
         if time is not None and frontier is not None:
-            yield labels, max(0.0, time - frontier)
+            yield (graph, node_name), max(0.0, time - frontier)
 
 
 def committed_positions(status: Status) -> Rows:
@@ -146,19 +147,9 @@ def guarantees(status: Status) -> Iterator[Row]:
             yield (status.graph, node.name, delivery.guarantee, cause), 1
 
 
-def ready(status: Status) -> Rows:
-    """Return 1 if the run is ready, else 0."""
-    return [((status.graph,), int(status.ready))]
-
-
 def states(status: Status) -> Rows:
     """Return 1 for the present state, and 0 for all others."""
     return (((status.graph, state), int(state == status.state)) for state in get_args(RunState))
-
-
-def start_time(status: Status) -> Rows:
-    """Return when the run started, as wall time."""
-    return [((status.graph,), status.started_at)]
 
 
 def loop_lag(status: Status) -> Rows:
@@ -178,29 +169,12 @@ def reloads(status: Status) -> Iterator[Row]:
         yield from (((status.graph, result), config.reloads.get(result, 0)) for result in RELOADS)
 
 
-def last_reload(status: Status) -> Iterator[Row]:
-    """Return whether the last change succeeded, as 1 or 0; nothing before the first change."""
-    if (config := status.config) is not None and config.last_reload_successful is not None:
-        yield (status.graph,), int(config.last_reload_successful)
-
-
-def last_reload_at(status: Status) -> Iterator[Row]:
-    """Return when a change last succeeded, as wall time."""
-    if (config := status.config) is not None:
-        yield (status.graph,), config.last_reload_at
-
-
-def drain_seconds(status: Status) -> Rows:
-    """Return how long the drain has taken; nothing before a drain."""
-    return [((status.graph,), status.drain.seconds if status.drain else None)]
-
-
 def dropped(status: Status) -> Rows:
     """Return how many items were dropped in each node and on the edges that lead to it."""
     items = {node.name: node.dropped for node in status.nodes}
     for edge in status.edges:
         if edge.dropped:
-            items[edge.target.rpartition(".")[0]] += edge.dropped
+            items[edge.receiver] += edge.dropped
     return [((status.graph, name), count) for name, count in items.items()]
 
 
@@ -275,21 +249,6 @@ def shards(status: Status) -> Iterator[Row]:
         yield from (((status.graph, state), counts[state]) for state in get_args(ShardState))
 
 
-def of_cluster(field: str) -> Callable[[Status], Rows]:
-    """Return a reader for a field of the ClusterStatus as a number, if the run is on a cluster."""
-    return lambda status: [((status.graph,), None if status.cluster is None else int(getattr(status.cluster, field)))]
-
-
-def _seconds_by_state(node: NodeStatus) -> tuple[tuple[str, float], ...]:
-    return ("busy", node.busy_seconds), ("idle", node.idle_seconds), ("blocked", node.blocked_seconds)
-
-
-def _target(edge: EdgeStatus) -> tuple[str, str]:
-    """Return the node and the input port at the end of an edge."""
-    node, _, port = edge.target.rpartition(".")
-    return node, port
-
-
 # --- The metrics ---
 
 Labels = tuple[str, ...]
@@ -317,7 +276,7 @@ class Family:
     what: str
     """The help text."""
     labels: Labels
-    read: Callable[[Status], Iterable[tuple[Labels, float | None]]]
+    read: Callable[[Status], Rows]
     """Returns the label values and the number of each series. Series with the same labels are folded into one."""
     unit: str = ""
     """In OpenTelemetry's notation (UCUM). A word in braces, such as {item}, counts things and is not a unit."""
@@ -338,8 +297,8 @@ class Family:
 
 # The columns are: name, kind, help text, labels, reader, unit, fold.
 FAMILIES = (
-    Family("items_in", "counter", "Items received on an input port.", PORT, items_received, "{item}"),
-    Family("items_out", "counter", "Items sent on an output port.", PORT, items_sent, "{item}"),
+    Family("items_in", "counter", "Items received on an input port.", PORT, of_ports("items_in"), "{item}"),
+    Family("items_out", "counter", "Items sent on an output port.", PORT, of_ports("items_out"), "{item}"),
     *(
         Family(each.metric, "counter", each.help, NODE, of_nodes(each.field), f"{{{each.unit}}}")
         for each in COUNTERS
@@ -440,9 +399,9 @@ FAMILIES = (
         "Time senders or sources spent waiting for this port, including the current wait.",
         PORT, of_edges("blocked_seconds"), "s",
     ),
-    Family("ready", "gauge", "1 if the run is ready, else 0.", GRAPH, ready),
+    Family("ready", "gauge", "1 if the run is ready, else 0.", GRAPH, of_run("ready")),
     Family("run_state", "stateset", "The state of the run.", (*GRAPH, STATE), states),
-    Family("run_started_timestamp_seconds", "gauge", "When the run began.", GRAPH, start_time, "s"),
+    Family("run_started_timestamp_seconds", "gauge", "When the run began.", GRAPH, of_run("started_at"), "s"),
     Family(
         "previous_run", "info", "How the run before it ended, if its store has a record.", (*GRAPH, "how"), previous_run
     ),
@@ -462,15 +421,16 @@ FAMILIES = (
     ),
     Family(
         "config_last_reload_successful", "gauge",
-        "1 if the last change of configuration was applied, 0 if it was not.", GRAPH, last_reload,
+        "1 if the last change of configuration was applied, 0 if it was not.",
+        GRAPH, of_run("config.last_reload_successful"),
     ),
     Family(
         "config_last_reload_success_timestamp_seconds", "gauge", "When a change was last applied.",
-        GRAPH, last_reload_at, "s",
+        GRAPH, of_run("config.last_reload_at"), "s",
     ),
     Family(
         "drain_duration_seconds", "gauge", "How long the drain took, or has taken so far.",
-        GRAPH, drain_seconds, "s",
+        GRAPH, of_run("drain.seconds"), "s",
     ),
     Family(
         "drain_dropped_items", "counter", "Items dropped because a drain ran out of time.",
@@ -481,30 +441,30 @@ FAMILIES = (
     ),
     Family(
         "checkpoint_interval_seconds", "gauge", "Seconds between two checkpoints; absent where none is regular.",
-        GRAPH, of_checkpoint("every"), "s",
+        GRAPH, of_run("checkpoint.every"), "s",
     ),
     Family(
         "checkpoint_last_committed_id", "gauge", "The newest checkpoint this run has committed.",
-        GRAPH, of_checkpoint("last_id"),
+        GRAPH, of_run("checkpoint.last_id"),
     ),
     Family(
         "checkpoint_last_committed_timestamp_seconds", "gauge", "When that was.",
-        GRAPH, of_checkpoint("last_at"), "s",
+        GRAPH, of_run("checkpoint.last_at"), "s",
     ),
     Family(
         "cluster_shards", "gauge", "Shards of a run on several workers, by state.", (*GRAPH, "state"), shards, "{shard}"
     ),
     Family(
         "cluster_quorum", "gauge", "1 if more than half of the shards are healthy, else 0.",
-        GRAPH, of_cluster("quorum_healthy"),
+        GRAPH, of_run("cluster.quorum_healthy"),
     ),
     Family(
         "cluster_config_skew", "gauge", "1 if shards have different versions of the configuration, else 0.",
-        GRAPH, of_cluster("config_skew"),
+        GRAPH, of_run("cluster.config_skew"),
     ),
     Family(
         "cluster_workers_lost", "counter", "Workers that have died or left.",
-        GRAPH, of_cluster("workers_lost"), "{worker}",
+        GRAPH, of_run("cluster.workers_lost"), "{worker}",
     ),
 )  # fmt: skip
 """All metrics that are read from a Status. Exporters add one more: how many nodes they have summed up as
