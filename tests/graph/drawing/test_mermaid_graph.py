@@ -159,4 +159,4 @@ def test_a_cycle_is_refused_as_in_any_graph():
 
 def test_a_comment_about_a_node_without_its_name_is_refused():
     with pytest.raises(GraphError, match="line 2: write the name of a node"):
-        sw.Graph.from_mermaid("flowchart LR\n%% streamweave: node\na --> b\n", {})
+        Graph.from_mermaid("flowchart LR\n%% streamweave: node\na --> b\n", {})
