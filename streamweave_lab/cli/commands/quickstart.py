@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import click
-from rich.table import Table
+from rich.table import Column, Table
 
 from streamweave_lab.cli.exit_codes import Exit, exit_code, sentence
 from streamweave_lab.cli.open_lab import open_lab
@@ -104,10 +104,13 @@ def _open_in_lab(folder: Path, *, fresh: bool, browser: bool, port: int | None) 
 
 def table(run: LocalRun) -> Table:
     """Return a table of each airline's mean delay, the worst first."""
-    delays = Table(title="How late airlines left New York in 2013", title_justify="left")
-    delays.add_column("airline")
-    delays.add_column("flights", justify="right")
-    delays.add_column("mean delay (min)", justify="right")
+    delays = Table(
+        Column("airline"),
+        Column("flights", justify="right"),
+        Column("mean delay (min)", justify="right"),
+        title="How late airlines left New York in 2013",
+        title_justify="left",
+    )
     airlines: list[AirlineSoFar] = sorted(run["year"].items.values(), key=lambda airline: -airline.mean_delay)
     for airline in airlines:
         delays.add_row(airline.carrier, f"{airline.flights:,}", f"{airline.mean_delay:.1f}")

@@ -195,7 +195,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
             return
         # `skip` items after `position` were sent already. `is_over` says that the split will never have more.
         for name, (position, skip, is_over, marks) in state["splits"].items():
-            self._add_place(name, marks)
+            self._add_place(self._splits, name, marks)
             place = self._places[name]
             place.position, place.skip, place.is_over = position, skip, is_over
 
@@ -353,7 +353,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
                 peers = splits.read_peer_progress()
                 listed_at = round_began
                 names = yield from self._wait_for_future(calls.names())
-                has_new_splits = self._update_split_list(names)
+                has_new_splits = self._update_split_list(splits, names)
                 has_arrivals = has_new_splits and splits.has_scanned  # those of the first listing were there already
 
             chunks = yield from self._wait_for_future(prefetch or self._request_chunks(calls))
@@ -410,18 +410,17 @@ class SplitSource(InSplits[T], Committing, Divisible):
             yield _READ_TIMEOUT
         return future.result()
 
-    def _add_place(self, name: str, marks: list[Any] | None = None) -> None:
+    def _add_place(self, splits: Splits, name: str, marks: list[Any] | None = None) -> None:
         """Begin a split. `marks` is its saved progress, if it comes from a checkpoint."""
-        assert self._splits is not None  # noqa: S101 - the source is open
-        self._places[name] = Place(self._splits.add(name, rank=len(self._places), marks=marks))
+        self._places[name] = Place(splits.add(name, rank=len(self._places), marks=marks))
 
-    def _update_split_list(self, names: list[str]) -> bool:
+    def _update_split_list(self, splits: Splits, names: list[str]) -> bool:
         """Begin this shard's new splits, and end those that are gone. Return whether any is new."""
         part, parts = self._part or (0, 1)  # this shard's index, and the number of shards
         own_names = dict.fromkeys(name for name in names if parts == 1 or self._checked_shard_of(name, parts) == part)
         new_names = [name for name in own_names if name not in self._places]
         for name in new_names:
-            self._add_place(name)
+            self._add_place(splits, name)
         for name, place in self._places.items():
             is_listed = name in own_names
             if is_listed and not place.is_listed:
@@ -434,9 +433,8 @@ class SplitSource(InSplits[T], Committing, Divisible):
         # A split that is gone may come back, so its position is kept until there are too many.
         gone = [name for name, place in self._places.items() if not place.is_listed and not place.split.items]
         excess = max(0, len(self._places) - MAX_SPLITS)
-        if self._splits is not None:
-            for name in gone[:excess]:
-                self._splits.remove(self._places.pop(name).split)
+        for name in gone[:excess]:
+            splits.remove(self._places.pop(name).split)
         return bool(new_names)
 
     def _checked_shard_of(self, name: str, shards: int) -> int:

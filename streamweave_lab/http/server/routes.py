@@ -33,7 +33,7 @@ from streamweave_lab.engine.questions.base import Question, adapter
 from streamweave_lab.engine.questions.peek import LONGEST_TEXT, Peeked
 from streamweave_lab.engine.questions.settings import NodeSettings, SettingsQuestion
 from streamweave_lab.engine.verbs.requests import Body
-from streamweave_lab.engine.verbs.table import VERBS, Verb, VerbRow
+from streamweave_lab.engine.verbs.table import VERBS, VerbRow
 from streamweave_lab.http.models import (
     ClusterDocument,
     HealthDocument,
@@ -83,7 +83,6 @@ class Endpoint:
     """Whether the endpoint needs no token."""
     body: type[Body] | None = None
     """The model of the request's body."""
-    verb: Verb | None = None
     parameters: tuple[Parameter, ...] = ()
     statuses: Mapping[int, str] = field(default_factory=lambda: {200: "The answer."})
     """The statuses whose body is `result`, with their descriptions."""
@@ -120,9 +119,8 @@ STARTED_AT = Parameter("started_at", "query", "Refuse unless the run has this `s
 ID = Parameter("id", "path", "The id of the operation.", {"type": "string", "minLength": 1}, required=True)
 
 
-def _open_row(path: str, answer: Answer, summary: str, description: str, result: Any = None, *media: str) -> Endpoint:
-    """Return the row of a GET that needs no token. `media` are the content types of its answer, by default JSON."""
-    return Endpoint("GET", path, answer, summary, description, result, media or ("application/json",), open=True)
+_open_row = partial(Endpoint, "GET", open=True)
+"""Returns the row of a GET that needs no token."""
 
 
 def _probe_row(path: str, answer: Answer, summary: str, description: str) -> Endpoint:
@@ -176,7 +174,6 @@ def _verb_row(verb: VerbRow) -> Endpoint:
         description,
         OperationDocument[verb.report],  # type: ignore[name-defined]  # pydantic makes this class at run time
         body=verb.request,
-        verb=verb.name,
         parameters=(WAIT, IDEMPOTENCY_KEY),
         statuses=statuses,
         problems=(400, 409, 413, 422),
@@ -185,13 +182,13 @@ def _verb_row(verb: VerbRow) -> Endpoint:
 
 # The columns are: path, handler, summary, description, and the type of the answer.
 TABLE: tuple[Endpoint, ...] = (
-    _open_row("/", endpoints.index, "Index", "A page with links.", None, "text/html"),
+    _open_row("/", endpoints.index, "Index", "A page with links.", media=("text/html",)),
     _probe_row("/live", endpoints.live, "Is the run's event loop alive?",
         "503 once it has been silent for 60 s: then a restart would help."),
     _probe_row("/ready", endpoints.ready, "Is the run ready for work?", "503 as soon as a drain begins."),
     _probe_row("/startup", endpoints.startup, "Has the run been restored and started?", "Once it has, this stays 200."),
     _open_row("/metrics", endpoints.metrics, "All metrics, for Prometheus",
-        "Text 0.0.4 unless OpenMetrics is asked for.", None, "text/plain", "application/openmetrics-text"),
+        "Text 0.0.4 unless OpenMetrics is asked for.", media=("text/plain", "application/openmetrics-text")),
     _open_row("/openapi.json", endpoints.openapi, "This description", "OpenAPI 3.1.", dict[str, Any]),
     _get_row("/status", endpoints.status, "The run as it is now", "The whole Status document.", Status),
     _get_row("/cluster", endpoints.cluster, "The shards and workers of the run", "Only of a run on several workers.",

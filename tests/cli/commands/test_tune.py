@@ -176,7 +176,7 @@ def test_the_magic_tunes_in_its_own_name(run: sw.LocalRun) -> None:
 @pytest.mark.systems
 def test_a_process_without_the_route_is_called_older(run: sw.LocalRun, monkeypatch: pytest.MonkeyPatch) -> None:
     routes._description()  # it is cached, so it must not be made from the shortened table
-    monkeypatch.setattr(routes, "TABLE", tuple(row for row in routes.TABLE if row.verb != "tune"))
+    monkeypatch.setattr(routes, "TABLE", tuple(row for row in routes.TABLE if row.path != "/tune"))
     with run.serve() as server:
         attached = sw.attach(server.url, server.token)
         with pytest.raises(RemoteError, match="cannot tune, because its process has an older release"):

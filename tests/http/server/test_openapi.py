@@ -72,7 +72,7 @@ def test_every_row_of_the_table_is_described_and_every_verb_has_one(asking: http
     assert document["info"]["title"] == "Run steady"
     described = {(path, method) for path, methods in document["paths"].items() for method in methods}
     assert described == {(each.path, each.method.lower()) for each in TABLE}
-    assert {each.verb for each in TABLE if each.verb} == set(VERBS) - {"plan"}
+    assert {each.path.removeprefix("/") for each in TABLE if each.method == "POST"} == set(VERBS) - {"plan"}
     names = [each["operationId"] for methods in document["paths"].values() for each in methods.values()]
     assert len(set(names)) == len(names)
 

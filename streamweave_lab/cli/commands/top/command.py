@@ -7,6 +7,7 @@ sends requests to the run.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 from threading import Event
 from typing import TYPE_CHECKING
@@ -93,16 +94,17 @@ def watch(run: Run, console: Console, every: float, drain_timeout: float) -> Non
     controls = Controls(run, drain_timeout)
     rated = RatedStatus.first(run.status())
     read_at = SYSTEM_CLOCK.now()
-    try:
-        with keyboard() as keys, Live(console=console, screen=True, auto_refresh=False) as live:
-            while True:
-                width, height = console.size
-                live.update(frame(rated, width, height, controls.footer()), refresh=True)
-                key = keys.key(KEY_SECONDS)
-                if key is not None and not controls.press(key):
-                    return  # the user has quit
-                if SYSTEM_CLOCK.now() - read_at >= every:
-                    rated = rated.next(run.status())
-                    read_at = SYSTEM_CLOCK.now()
-    except KeyboardInterrupt:
-        return
+    with (
+        suppress(KeyboardInterrupt),
+        keyboard() as keys,
+        Live(console=console, screen=True, auto_refresh=False) as live,
+    ):
+        while True:
+            width, height = console.size
+            live.update(frame(rated, width, height, controls.footer()), refresh=True)
+            key = keys.key(KEY_SECONDS)
+            if key is not None and not controls.press(key):
+                return  # the user has quit
+            if SYSTEM_CLOCK.now() - read_at >= every:
+                rated = rated.next(run.status())
+                read_at = SYSTEM_CLOCK.now()
