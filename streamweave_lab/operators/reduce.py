@@ -178,6 +178,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     def on_batch(self, port: str, batch: Batch) -> None:
         """Update the value of each item's key, and send the new values."""
         key_of = self._touching_keys(self._key or no_key)
+        self._sent_copies.note_items(batch.items)
         if self._row_maker:
             out, failed = self._next_rows(self._row_maker, key_of, batch.items)
         elif type(self._initial) in (int, float) and self._key_table.toucher() is None:

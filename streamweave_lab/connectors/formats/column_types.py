@@ -220,7 +220,10 @@ class RowTypes:
         texts = {cell.strip() for cell in set(cells)} - absent
         use = uses.of(name)
         kind = guess_kind(texts, self._spelling, use)
-        if kind == "float" and not (use & _AS_NUMBERS or uses.may_calculate) and merges_texts(cells, {}):
+        may_be_labels = not (use & _AS_NUMBERS or uses.may_calculate or self._spelling.decimal)
+        if kind == "float" and may_be_labels and (use or uses.sees_cells) and merges_texts(cells, {}):
+            if uses is self._uses:
+                self.watch.note_labels(name)
             return "str"
         # A row with a stray text is refused, which must not happen because of a column that no node reads.
         may_be_read = use or uses.shows_all  # `shows_all`: whole rows reach a function or a sink
@@ -305,7 +308,7 @@ class RowTypes:
         kinds = {name: self._learned[index][0] for name, index in self._index_by_name.items()}
         guessed = [name for name in kinds if name not in self._given_types]
         for name in guessed:
-            if kinds[name] in ("float", BY_CELL) and not whole.of(name) & _AS_NUMBERS:
+            if kinds[name] in ("float", BY_CELL) and not whole.of(name) & NEEDS_VALUES and not self._spelling.decimal:
                 self.watch.expect_merging(name)
         for view in whole.views:
             text_only = self._text_only_under(view.uses)

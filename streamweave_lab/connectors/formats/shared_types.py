@@ -19,7 +19,7 @@ from streamweave_lab.graph.fields.uses import FieldUses, Use, View
 Test = Callable[[Collection[str]], bool]
 """Says whether some of these cells make a difference."""
 
-_FRACTION = re.compile(r"[.,]\d*[1-9]0*$")
+_FRACTION = re.compile(r"^\d+\.\d*[1-9]0*$")
 _MAX_FRACTIONS = 500
 """A column with more different numbers has measurements, and no labels such as versions."""
 _ONLY_MISSING = Use.TESTS_MISSING | Use.SKIPS_MISSING
@@ -107,6 +107,14 @@ class TypeWatch:
             self._findings.warn("data.texts_merged", text)
         if len(seen) >= _MAX_FRACTIONS:
             self._may_merge.discard(name)
+
+    def note_labels(self, name: str) -> None:
+        """Warn that a column stays text, because its texts may as well be prices such as 2.5 and 2.50."""
+        text = (
+            f"the column {name!r} stays text, because numbers would make one value of texts such as 1.1 and 1.10; "
+            f"give types={{{name!r}: str}} to confirm that, or types={{{name!r}: float}} if they are equal"
+        )
+        self._findings.warn("data.texts_merged", text)
 
     def _warn(self, view: View, names: list[str]) -> None:
         text = (

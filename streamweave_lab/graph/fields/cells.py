@@ -50,7 +50,7 @@ def _meaning_of(name: str, origin: CellOrigin, above: tuple[Expression, ...]) ->
     if not above and not use:  # the node only passes the cell on
         return None
     if any(type(each) is str and not each for each in constants) and symbols[0] in (*_EQUALITY, "!=", "fill_null"):
-        return None if origin.changed_by else _missing_as_empty
+        return None if origin.changed_by and origin.has_empty_texts else _missing_as_empty
     if not origin.changed_by:
         is_number = Use.CALCULATED in use and bool(constants or not above)  # the source has converted it
         return _empty_as_missing if origin.has_empty_texts and not is_number else None

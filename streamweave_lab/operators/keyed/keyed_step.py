@@ -288,6 +288,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     def on_batch(self, port: str, batch: Batch) -> None:
         """Process the items and the timers between them; or hold the items back."""
         self._check_opened()
+        self._sent_copies.note_items(batch.items)
         if self.in_order:
             self._hold_back(batch)
             return

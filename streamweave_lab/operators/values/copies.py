@@ -134,9 +134,13 @@ class Copier:
     handles such as connections. For "data" it also leaves out objects of ordinary classes.
     """
 
-    __slots__ = ("_in_progress", "_originals", "_purpose", "budget", "copies", "uncopied")
+    __slots__ = ("_in_progress", "_originals", "_purpose", "_shares", "budget", "copies", "uncopied")
 
-    def __init__(self, purpose: Literal["snapshot", "sent", "data"], budget: int) -> None:
+    def __init__(
+        self, purpose: Literal["snapshot", "sent", "data"], budget: int, shares: Callable[[Any], bool] | None = None
+    ) -> None:
+        self._shares = shares
+        """Says whether the copy shall have this very object of an ordinary class."""
         self._purpose = purpose
         self.uncopied: list[Any] = []
         """The handles in a sent value, and what else could not be copied."""
@@ -159,6 +163,8 @@ class Copier:
             return self._copy_opaque(value)
         if not shape.is_data and self._purpose != "snapshot" and (self._purpose == "data" or is_handle(kind)):
             return self._copy_opaque(value)
+        if not shape.is_data and self._shares and self._shares(value):
+            return value
         parts = shape.parts(value)
         self.budget -= _NESTED_COST + len(parts)
         if self.budget < 0:

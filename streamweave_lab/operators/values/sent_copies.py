@@ -2,20 +2,26 @@
 
 A copy of a growing value for each item takes quadratic time. So a node has a credit, in entries of containers, which
 its copies use up and its items refill. When that runs out, the node warns.
+
+An object without `__eq__` equals no copy of itself. So one that the program knows, as an item or under a global name,
+is sent as it is. The node warns if it sees such an object change, and copies all from then on.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from logging import Logger
 from re import Match, Pattern
+from sys import modules
 from threading import Lock, RLock
 from types import EllipsisType, ModuleType
 from typing import Any
+from weakref import WeakValueDictionary
 
 from streamweave_lab.graph.items.copying import copy_containers
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.values.copies import PIECE, Copier, TooLargeError, copy_state
-from streamweave_lab.operators.values.imprints import is_handle
+from streamweave_lab.operators.values.imprints import Imprint, is_handle
 from streamweave_lab.operators.values.value_shapes import SCALARS, shape_of
 
 _MAX_CREDIT = 1_000_000
@@ -24,8 +30,15 @@ _CREDIT_PER_COPY = 5000
 """Values up to this size are copied however often they are sent."""
 _CREDIT_PER_ITEM = 100
 """This pays for a node that collects many items, and sends them once."""
-_WITHOUT_DATA = (type(Lock()), type(RLock()), ModuleType, Pattern, Match, EllipsisType, BaseException)
+_MAX_CHECKS = 2000
+"""So many of the objects that are sent as they are get compared with their earlier state."""
+_WORK_PER_CHECK = 100_000
+_WITHOUT_DATA = (type(Lock()), type(RLock()), Logger, ModuleType, Pattern, Match, EllipsisType, BaseException)
 """Later nodes see no changes in these, so sharing them needs no warning."""
+
+
+def _equals_only_itself(kind: Any) -> bool:
+    return kind.__eq__ is object.__eq__ and bool(kind.__weakrefoffset__)
 
 
 class SentCopies:
@@ -37,6 +50,31 @@ class SentCopies:
         self._credit = self._max_credit = _MAX_CREDIT
         self._items_credited = 0
         self._has_warned = False
+        self._known: WeakValueDictionary[int, Any] = WeakValueDictionary()
+        """By id: the objects without `__eq__` that the program knows."""
+        self._searched: set[type] = set()
+        self._first_seen: dict[int, tuple[Any, Imprint]] = {}
+        self._checks_left = _MAX_CHECKS
+
+    def note_items(self, items: Sequence[Any]) -> None:
+        """Remember the items of a batch if only they themselves equal them."""
+        if items and _equals_only_itself(type(items[0])):
+            self._known.update((id(item), item) for item in items if _equals_only_itself(type(item)))
+
+    def _is_sent_as_it_is(self, value: Any) -> bool:
+        kind = type(value)
+        if kind not in self._searched:
+            self._searched.add(kind)
+            scopes = (modules.get(kind.__module__, kind), modules["__main__"], kind, type(self._node))
+            self.note_items([each for scope in scopes for each in list(vars(scope).values()) if type(each) is kind])
+        if self._has_warned or id(value) not in self._known:
+            return False
+        if self._checks_left:
+            self._checks_left -= 1
+            _, first = self._first_seen.setdefault(id(value), (value, Imprint(value, max_work=_WORK_PER_CHECK)))
+            if not first.matches(value):
+                self._warn(f"whose {kind.__name__} is an item or a global, so its first results show later changes")
+        return not self._has_warned
 
     def of(self, value: Any, kept: Iterable[Any] = (), unchanged: Any = None) -> Any:
         """Return `value` as it is now. The object `unchanged` is not copied.
@@ -47,10 +85,12 @@ class SentCopies:
         if kind in SCALARS or value is unchanged:
             return value
         if (shape := shape_of(kind)) and (shape.is_data or not is_handle(kind)):  # a flat value needs no Copier
+            if not shape.is_data and self._is_sent_as_it_is(value):
+                return value
             parts = shape.parts(value)
             if len(parts) <= PIECE and SCALARS.issuperset(map(type, parts)):
                 return shape.shallow(value) if shape.shallow else value
-        copier = Copier("sent", self._refilled_credit())
+        copier = Copier("sent", self._refilled_credit(), self._is_sent_as_it_is)
         copier.copies[id(unchanged)] = unchanged
         try:
             copied = copier.with_cycles(value)

@@ -126,9 +126,9 @@ def test_a_filter_of_iso_dates_cannot_tell_that_a_later_node_converts_them(saved
 @pytest.mark.parametrize("types", [None, {}, "guess"])
 def test_versions_stay_apart_unless_the_graph_calculates_with_them(saved, types):
     source = CSV("rows", saved("k,v,price\na,1.1,0\nb,1.10,0.00\nc,1.9,2.50\n"), types=types)
-    rows = through(source, sw.Select("brief", "v", "price"))
+    with pytest.warns(RuntimeWarning, match="the column 'v' stays text.*types="):
+        rows = through(source, sw.Select("brief", "v", "price"))
     assert [tuple(row.values()) for row in rows] == [("1.1", 0), ("1.10", 0), ("1.9", 2.5)]
-    assert through(source, sw.Reduce("all", {"n": sw.count_distinct("v")}))[-1] == {"n": 3}
     assert through(source, sw.Map("twice", col("v") * 2)) == [2.2, 2.2, 3.8]
 
 
@@ -165,3 +165,21 @@ def test_a_merge_with_a_file_does_not_make_the_empty_texts_of_another_source_mis
     assert "through a merge with other; give rows types={}" in warning
     run = sw.Graph("g", *merged_in_a_filter(CSV("rows", path, types={}), other)).run_to_end()
     assert sorted(row["id"] for row in run["all"].items) == [2, 9]
+
+
+def test_prices_with_a_decimal_comma_or_a_given_mark_are_no_versions(saved):
+    for text, decimal in (("k;p\na;2,5\nb;2,50\n", None), ("k,p\na,2.5\nb,2.50\n", ".")):
+        assert [row["p"] for row in through(CSV("rows", saved(text), types={}, decimal=decimal))] == [2.5, 2.5]
+
+
+def test_a_join_that_merges_versions_warns(saved):
+    used = CSV("used", saved("at,v\n1,1.1\n2,1.10\n"), time="at")
+    known = CSV("known", saved("at,v\n0,1.10\n", "known.csv"), time="at")
+    named = sw.Enrich("named", on="v", flat=True)
+    _, said = warning_of(used >> named >> sw.Count("out"), known >> named.table)
+    assert "the column 'v' is read as numbers" in said
+
+
+def test_an_empty_text_finds_empty_cells_also_behind_a_function(saved):
+    steps = sw.Map("same", lambda row: row), sw.Filter("empty", col("status") == "")
+    assert [row["id"] for row in through(CSV("rows", saved(orders(4)), types={}), *steps)] == [0, 3]

@@ -286,3 +286,34 @@ def test_objects_that_refer_to_each_other_do_so_in_the_copy(count, has_cycle):
     assert set(listed) == in_set
     assert in_set.isdisjoint(objects)
     assert listed[0].all is (listed if has_cycle else None)
+
+
+class Level:
+    def __init__(self, n):
+        self.n = n
+
+
+ON, OFF = Level(1), Level(0)
+
+
+def reduced(items, f):
+    path = sw.Replay("items", items) >> sw.Reduce("kept", f, initial=None) >> sw.Collect("out")
+    return list(sw.Graph("g", path).run_to_end()["out"].items)
+
+
+@pytest.mark.filterwarnings("error::RuntimeWarning")
+def test_items_and_constants_without_eq_still_equal_themselves_in_results():
+    low, high = Level(3), Level(8)
+    assert reduced([low, high, low], lambda best, new: max(best or new, new, key=lambda x: x.n)) == [low, high, high]
+    assert reduced([1, 0], lambda _, n: [ON if n else OFF]) == [[ON], [OFF]]
+
+
+def test_an_item_that_is_changed_after_it_was_sent_warns_and_is_copied_from_then_on():
+    def add(first, new):
+        first = first or new
+        first.n += 1
+        return first
+
+    with pytest.warns(RuntimeWarning, match="kept sends a value whose Level is an item"):
+        levels = reduced([Level(0) for _ in range(4)], add)
+    assert [each.n for each in levels[1:]] == [2, 3, 4]
