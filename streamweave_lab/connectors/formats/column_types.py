@@ -221,7 +221,7 @@ class RowTypes:
         use = uses.of(name)
         kind = guess_kind(texts, self._spelling, use)
         may_be_labels = not (use & _AS_NUMBERS or uses.may_calculate or self._spelling.decimal)
-        if kind == "float" and may_be_labels and (use or uses.sees_cells) and merges_texts(cells, {}):
+        if kind == "float" and may_be_labels and uses.sees(name) and merges_texts(cells, {}):
             if uses is self._uses:
                 self.watch.note_labels(name)
             return "str"
@@ -307,12 +307,12 @@ class RowTypes:
         whole = self._uses
         kinds = {name: self._learned[index][0] for name, index in self._index_by_name.items()}
         guessed = [name for name in kinds if name not in self._given_types]
-        for name in guessed:
+        for name in filter(whole.sees, guessed):
             if kinds[name] in ("float", BY_CELL) and not whole.of(name) & NEEDS_VALUES and not self._spelling.decimal:
                 self.watch.expect_merging(name)
         for view in whole.views:
             text_only = self._text_only_under(view.uses)
-            relevant = guessed if view.needs_all_rows else filter(view.sees, guessed)
+            relevant = guessed if view.needs_all_rows else filter(view.own.sees, guessed)
             for name in relevant:
                 is_text = kinds[name] in ("str", UNREAD)
                 would_be_text = name in text_only or is_text

@@ -64,12 +64,12 @@ class TypeWatch:
         """Watch a column that would have another type if the graph ended at this node."""
         if view.needs_all_rows:
             self._would_accept.setdefault(name, view)
-        if use := view.sees(name):
+        if use := view.own.sees(name):
             self._tests.setdefault(name, []).append((view, partial(self._shows_kind, use)))
 
     def expect_other_empty(self, name: str, view: View) -> None:
         """Watch a column of text whose empty cells would not be None if the graph ended at this node."""
-        if view.sees(name) & (Use.KEY | Use.VALUE):  # an expression cannot tell
+        if view.own.sees(name) & (Use.KEY | Use.VALUE):  # an expression cannot tell
             self._tests.setdefault(name, []).append((view, lambda cells: "" in cells))
 
     def _shows_kind(self, use: Use, cells: Collection[str]) -> bool:

@@ -215,11 +215,12 @@ class _Trace:
         facts = self._facts[node]
         rows_travel_on = facts.passes_fields and node in self._all_senders
         gets_rows = bool(facts.functions) or not (_sends_only_named(facts) or rows_travel_on)  # as a sink does
-        shows_all = gets_rows and all(self._facts[name].picks is None for name in route.reshaped_by)
+        picks = [each for name in route.reshaped_by if (each := self._facts[name].picks) is not None]
+        seen = {self._name_at_source(name, route) for name in picks[-1]} - {None} if picks else {None}
         return FieldUses(
             is_table=facts.sends == "rows",
-            shows_all=shows_all,
-            sees_cells=gets_rows and facts.keeps != "count",
+            shows_all=gets_rows and not picks,
+            seen=frozenset(seen if gets_rows and facts.keeps != "count" else ()),
             may_calculate=not facts.passes_fields and node in self._steps_follow,
         )
 

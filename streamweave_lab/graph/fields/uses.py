@@ -66,8 +66,8 @@ class FieldUses:
     """Whether the items reach code of the user's that may read any field."""
     may_calculate: bool = False
     """Whether cells get where their names are not followed, as into a function, so that any may be calculated with."""
-    sees_cells: bool = False
-    """Whether a function or a sink gets cells without naming them."""
+    seen: frozenset[str | None] = frozenset()
+    """The fields that a function or a sink gets without naming them. None stands for all."""
     views: tuple[View, ...] = ()
     """One for each node that gets the items."""
     cells: Mapping[str, dict[str, CellOrigin]] = field(default_factory=dict)
@@ -76,6 +76,10 @@ class FieldUses:
     def of(self, name: str) -> Use:
         """Return the uses of a field."""
         return self.by_name.get(name, Use.NONE)
+
+    def sees(self, name: str) -> Use:
+        """Return how a field is looked at, by name or in a whole row."""
+        return self.of(name) if self.seen.isdisjoint((None, name)) else Use.VALUE
 
     def needs_values(self, name: str) -> bool:
         """Return whether the texts of a field should become numbers, dates or bools, if they look like such."""
@@ -144,7 +148,7 @@ def merged(parts: Sequence[FieldUses]) -> FieldUses:
         function_texts=frozenset(text for part in parts for text in part.function_texts),
         has_unknown_code=any(part.has_unknown_code for part in parts),
         may_calculate=any(part.may_calculate for part in parts),
-        sees_cells=any(part.sees_cells for part in parts),
+        seen=frozenset(name for part in parts for name in part.seen),
     )
 
 
@@ -159,10 +163,6 @@ class View:
     """What it does together with the nodes before it."""
     needs_all_rows: bool
     """Whether a row that the source refuses changes its results for other rows."""
-
-    def sees(self, name: str) -> Use:
-        """Return how the node itself looks at a column."""
-        return Use.VALUE if self.own.sees_cells else self.own.of(name)
 
 
 class CellOrigin(NamedTuple):

@@ -25,6 +25,10 @@ class Call(NamedTuple):
         return [f"{variable} = {self.kind}({arguments})"]
 
     @property
+    def is_csv_without_types(self) -> bool:
+        return self.kind.endswith(".CSV") and not re.search("types=|time='", self.arguments)
+
+    @property
     def shows_items(self) -> bool:
         """Whether a user can look at the items that the node gets."""
         return bool(re.search(r"lambda|own\.|sw\.Collect|sw\.Latest", f"{self.kind} {self.arguments}"))

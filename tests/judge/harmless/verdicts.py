@@ -20,7 +20,8 @@ from tests.judge.harmless.watching import Seen, watch
 from tests.judge.verdicts import ABSOLUTE_ERROR, RELATIVE_ERROR
 
 CHANGES_OF_A_CASE = 2
-TYPES_SHARED = "data.types_shared"
+OF_TYPES = ("data.types_shared", "data.texts_merged", "data.numbers_as_text")
+"""The warnings that a CSV column has a type on which earlier programs rely."""
 
 
 class Outcome(Enum):
@@ -32,6 +33,7 @@ class Outcome(Enum):
     UNSEEN = "CSV cells are converted at another place, and no function or sink can tell"
     MERGED = "a node uses the order of a merge"
     WARNED = "CSV types differ, with a warning"
+    RETYPED = "a new step in the way of a CSV without types converts its cells or hides them, without a warning"
     DIAGNOSIS = "the DIAGNOSIS differs"
     ITEMS = "the ITEMS differ"
 
@@ -71,13 +73,25 @@ class Comparison(NamedTuple):
     def verdict(self, kind: str) -> Verdict:
         """Return the worst difference; of several, the one that is nearest to the sources."""
         outcome, reason = _worst([*self._of_items(), *self._of_diagnosis(kind)])
-        if not outcome.passes and kind in NEW_NODES and self._warns_of_types():
+        if not outcome.passes and kind in NEW_NODES and self.program.reads_csv and self._warns_of_types():
             outcome = Outcome.WARNED
+        if outcome is Outcome.ITEMS and kind == "idle_step" and self._is_retyped():
+            outcome = Outcome.RETYPED
         return Verdict(outcome, reason, self.changed)
+
+    def _is_retyped(self) -> bool:
+        """Return whether a CSV without types has other ones now, and nothing before or beside the new step can tell."""
+        untyped = [f"{node}.out" for node, call in self.program.nodes.items() if call.is_csv_without_types]
+        senders = {port for port, target in self.changed.edges if target == "idle"}
+        behind = self.changed.from_on(["idle"])
+        ports = self.before.counts.keys() & self.after.counts.keys()
+        others = [port for port in ports - senders if node_of(port) not in behind]
+        is_converted = any(_converted(self.before.sent[port], self.after.sent[port]) for port in untyped)
+        return is_converted and all(self._of_port(port)[0].passes for port in others)
 
     def _warns_of_types(self) -> bool:
         said = self.before.said | self.after.said
-        return any(each.what == TYPES_SHARED and "types=" in sentence for each, sentence in said.items())
+        return any(each.what in OF_TYPES and "types=" in sentence for each, sentence in said.items())
 
     def _left_to_chance(self) -> set[str]:
         """Return the nodes whose items depend on the order of a merge. A Latest has only the final results."""
@@ -91,10 +105,12 @@ class Comparison(NamedTuple):
             if has_failed and not one.has_failed:
                 continue
             for said, sentence in one.said.items():
-                if said in other.said or (said.what == TYPES_SHARED and kind in NEW_NODES):
+                if said in other.said or (said.what in OF_TYPES and self.program.reads_csv and kind in NEW_NODES):
                     continue
                 if has_failed or said.node not in in_one_only:
-                    outcome = Outcome.MERGED if said.node in self._left_to_chance() else Outcome.DIAGNOSIS
+                    by_chance = self._left_to_chance()
+                    sums_up_losses = said.what.startswith("losses") and any(node in sentence for node in by_chance)
+                    outcome = Outcome.MERGED if said.node in by_chance or sums_up_losses else Outcome.DIAGNOSIS
                     yield outcome, f"only {word}: {said.where} {said.what!r} of {said.node}: {sentence}"
 
     def _of_items(self) -> Iterator[tuple[Outcome, str]]:
@@ -119,7 +135,7 @@ class Comparison(NamedTuple):
         if outcome is Outcome.ZERO and (is_ordered or node_of(port) not in self._behind_sums()):
             outcome = Outcome.ITEMS
         if outcome is Outcome.ITEMS and self.program.reads_csv and not self._is_shown(port):
-            converted = _fields_with(str, old) ^ _fields_with(str, new)
+            converted = _converted(old, new)
             if compare(_without(converted, old), _without(converted, new), is_ordered=is_ordered)[0].passes:
                 return Outcome.UNSEEN, reason
         return outcome, reason
@@ -136,6 +152,11 @@ class Comparison(NamedTuple):
 
 def _fields_with(kind: type, sent: list[Any]) -> set[str]:
     return {name for row, _ in sent if isinstance(row, dict) for name in row if isinstance(row[name], kind)}
+
+
+def _converted(old: list[Any], new: list[Any]) -> set[str]:
+    """Return the fields that have texts, or missing values, in only one of two lists."""
+    return {name for kind in (str, type(None)) for name in _fields_with(kind, old) ^ _fields_with(kind, new)}
 
 
 def _without(names: set[str], sent: list[Any]) -> list[Any]:
