@@ -149,6 +149,3 @@ def _check_request(workers: int | None, cluster: Scheduler | None, store: Any) -
         )
     if isinstance(store, SqliteStore) and str(store.path) == ":memory:":
         raise StateError("workers cannot share a store in memory; give sw.SqliteStore a file, or leave store= out")
-
-
-__all__ = ["start_on_workers"]

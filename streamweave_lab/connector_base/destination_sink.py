@@ -240,6 +240,3 @@ class DestinationSink(Sink[Any], Committing):
 def destination_sinks(nodes: Iterable[object]) -> list[DestinationSink]:
     """Return those of these nodes that write to a destination."""
     return [node for node in nodes if isinstance(node, DestinationSink)]
-
-
-__all__ = ["DestinationSink"]

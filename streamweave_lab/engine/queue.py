@@ -239,6 +239,3 @@ def _can_be_saved(items: list[Any]) -> bool:
     except StateError:
         return False
     return True
-
-
-__all__ = ["Queue"]

@@ -49,6 +49,3 @@ class Outbox(Protocol):
         output that it has collected so far, and then sends the watermark. So which items are late downstream does not
         depend on where the batch ends.
         """
-
-
-__all__ = ["Outbox"]

@@ -377,5 +377,3 @@ def _reason(error: Exception) -> str:
 
 config_class = class_of_nodes
 """Its former name, which programs may use."""
-
-__all__ = ["BAD_CONFIG", "OK", "Validation", "config_class", "validate"]

@@ -469,6 +469,3 @@ FAMILIES = (
 )  # fmt: skip
 """All metrics that are read from a Status. Exporters add one more: how many nodes they have summed up as
 one, to limit the number of series."""
-
-
-__all__ = ["FAMILIES", "PREFIX", "Family", "Kind", "Labels"]

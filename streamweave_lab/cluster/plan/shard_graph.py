@@ -184,6 +184,3 @@ def _granularities(plan: SpreadPlan) -> dict[str, float | None]:
         # `granularity` returns a step that fits both; there, 0.0 stands for no windows.
         by_node[sender] = granularity(by_node[sender] or 0.0, by_node[receiver] or 0.0)
     return by_node
-
-
-__all__ = ["exchange_name", "graph_in", "graph_of_shard", "shard_name"]

@@ -358,6 +358,3 @@ class _Planner:
             and all(is_same_pick(key, each) for each in keys)
         ):
             self._dividing_keys[node.name] = key
-
-
-__all__ = ["DEFAULT_SHARDS", "EdgePlan", "SpreadPlan", "check_numbers", "plan_spread"]

@@ -474,6 +474,3 @@ def _may_have_unread_items(place: Place) -> bool:
         return False
     vanished_between_runs = not place.is_listed and not place.is_over
     return bool(place.split.backlog) or vanished_between_runs
-
-
-__all__ = ["SplitSource"]

@@ -207,6 +207,3 @@ def _added_value(text: Any, kind: Any) -> Any:
                 return member.fromisoformat(text)
         return msgspec.convert(_LEADING_ZEROS.sub("", text), kind, strict=False)  # such as 3 for `month=03`
     return text
-
-
-__all__ = ["TypedRows", "has_defaults"]

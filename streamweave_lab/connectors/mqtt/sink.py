@@ -68,6 +68,3 @@ class MQTTTopic(MessageSink[MQTTServer]):
         from streamweave_lab.connectors.mqtt.publisher import Publisher
 
         return Publisher(self)
-
-
-__all__ = ["MQTTTopic"]

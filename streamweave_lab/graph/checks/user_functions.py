@@ -134,15 +134,3 @@ def _runs_coroutines(code: CodeType) -> bool:
     return bool(words & _RUNNING_WORDS) or any(
         _runs_coroutines(part) for part in code.co_consts if isinstance(part, CodeType)
     )
-
-
-__all__ = [
-    "Kind",
-    "check_callback",
-    "check_function",
-    "function_name",
-    "ignored_result_error",
-    "kind_of",
-    "not_awaited_error",
-    "wrong_kind_error",
-]

@@ -87,13 +87,3 @@ def _with_parts(item: Any, parts: dict[Any, Any]) -> Any:
     item = copy(item)
     vars(item).update(parts)  # setattr would fail on a frozen dataclass
     return item
-
-
-__all__ = [
-    "CONTAINER_TYPES",
-    "IMMUTABLE_TYPES",
-    "REFERENCES_OF_NEW",
-    "container_attributes",
-    "copy_containers",
-    "learn_array_types",
-]

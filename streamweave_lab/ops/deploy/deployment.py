@@ -221,6 +221,3 @@ def _not_ascii_problem(secret: str) -> str:
 def _has_log_section(config_class: type[Config]) -> bool:
     sections = filter(None, map(section, fields_of(config_class).values()))
     return any(issubclass(each, LogSettings) for each in sections)
-
-
-__all__ = ["PORT", "Deployment", "deployment_of", "raise_problems"]

@@ -364,6 +364,3 @@ def execute_for_rows(db: Database, sql: str, rows: Sequence[Sequence[Any]], *fir
 def as_bytes(value: object) -> bytes:
     """Return the content of a cell; nothing if damage has changed its type."""
     return value if isinstance(value, bytes) else b""
-
-
-__all__ = ["Cursor", "Database", "TransactionalStore", "as_bytes", "execute_for_rows"]

@@ -62,7 +62,8 @@ def _question(dice: Random, seed: int) -> Program:
         sends_interim_results = kind in ("sw.Reduce", "sw.TopK") or "allowed_lateness" in arguments
         if sends_interim_results and "final=True" not in arguments and not question.is_in_order:
             program.uses_order.add(variable)
-        if "late rows" in case.kind and re.search("Join|Enrich", kind):  # the other input decides which rows are late
+        has_late_rows = "late rows" in case.kind or "too small a lag" in case.kind
+        if has_late_rows and re.search("Join|Enrich", kind):  # the other input decides which rows are late
             program.uses_order.add(variable)
     program.link(*question.path, "out")
     for path in question.side_paths:

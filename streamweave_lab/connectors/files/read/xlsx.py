@@ -317,6 +317,3 @@ def _explain_damage(place: str) -> Iterator[None]:
         raise OSError(
             f"{place} cannot be read ({error}); open it in a spreadsheet program and save it again"
         ) from error
-
-
-__all__ = ["XLSX"]

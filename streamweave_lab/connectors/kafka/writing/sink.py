@@ -151,6 +151,3 @@ class KafkaTopic(MessageSink[KafkaServer]):
 def _always(headers: Mapping[str, Any], _: Any) -> Mapping[str, Any]:
     """Return the same headers for every item."""
     return headers
-
-
-__all__ = ["KafkaTopic"]

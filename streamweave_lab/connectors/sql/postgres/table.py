@@ -119,6 +119,3 @@ class PostgresTable(DestinationSink):
 
         can_resume = self._link is None or self._link.has_store  # `_link` describes the sink's run, if it has one
         return PostgresUndoable(destination, new_writer(self), can_resume=can_resume)
-
-
-__all__ = ["PostgresTable"]
