@@ -37,12 +37,13 @@ from streamweave_lab.engine.starting.start import open_shard
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.values.tabular import from_run
+from streamweave_lab.status.counters import sum_counts
 from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.explain import Explained, explain
 from streamweave_lab.status.lateness.advice import lateness_in
 from streamweave_lab.status.lateness.answer import Lateness
-from streamweave_lab.status.shards.combined import combine, sum_counts
+from streamweave_lab.status.shards.combined import combine
 
 _BATCH = 256
 """The fixed size of batches, unless they adapt."""

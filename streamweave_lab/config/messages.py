@@ -157,17 +157,17 @@ def _sentence_parts(problem: ErrorDetails, name: str, leaf_by_name: Mapping[str,
     return name, f" = {MASK if masked else short(value)}", rule
 
 
-def _as_written(limit: Any) -> Any:
-    """Return a limit as it was written: pydantic turns `gt=0` of a float field into 0.0."""
-    return int(limit) if isinstance(limit, float) and limit.is_integer() else limit
+def int_if_whole(value: Any) -> Any:
+    """Return 3 for 3.0, and any other value as it is. pydantic turns `gt=0` of a float field into 0.0."""
+    return int(value) if isinstance(value, float) and value.is_integer() else value
 
 
 _RULE_TEXTS: dict[str, Callable[[dict[str, Any]], str]] = {
-    "greater_than": lambda ctx: f"must be greater than {_as_written(ctx['gt'])}",
-    "greater_than_equal": lambda ctx: f"must be at least {_as_written(ctx['ge'])}",
-    "less_than": lambda ctx: f"must be less than {_as_written(ctx['lt'])}",
-    "less_than_equal": lambda ctx: f"must be at most {_as_written(ctx['le'])}",
-    "multiple_of": lambda ctx: f"must be a multiple of {_as_written(ctx['multiple_of'])}",
+    "greater_than": lambda ctx: f"must be greater than {int_if_whole(ctx['gt'])}",
+    "greater_than_equal": lambda ctx: f"must be at least {int_if_whole(ctx['ge'])}",
+    "less_than": lambda ctx: f"must be less than {int_if_whole(ctx['lt'])}",
+    "less_than_equal": lambda ctx: f"must be at most {int_if_whole(ctx['le'])}",
+    "multiple_of": lambda ctx: f"must be a multiple of {int_if_whole(ctx['multiple_of'])}",
     "literal_error": lambda ctx: f"must be {ctx['expected']}",
     "enum": lambda ctx: f"must be {ctx['expected']}",
     "missing": lambda _: "is required",

@@ -585,6 +585,13 @@ class Sink(Node, Inlet[I_contra]):
             raise GraphError(f"{self.name} is a sink: draw {target!r} from a node before it")
 
 
+def role_of(node: Node) -> Literal["source", "step", "sink"]:
+    """Return the role of a node, as a Status names it."""
+    if not node.inputs:
+        return "source"
+    return "sink" if isinstance(node, Sink) else "step"
+
+
 def configure_node(node: Node, config: Config | None) -> None:
     """Give the running copy of a node a configuration. Use this instead of `node.configure`.
 

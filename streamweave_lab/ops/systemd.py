@@ -17,6 +17,7 @@ import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from math import isinf
 from weakref import WeakKeyDictionary
 
@@ -159,7 +160,7 @@ class Notifier:
         # A run on workers has its own loop, in another thread.
         self._stop_observing = run.observe(self._on_event if run.loop is loop else on_event_in_other_thread)
         if watchdog is not None:
-            self._repeat(watchdog / 2, self._send_watchdog)
+            self._repeat(watchdog / 2, partial(self._socket.send, "WATCHDOG=1"))
         # Not at once: after READY=1 a signal may come, and the caller may install its handlers only now.
         self._timers[self._report] = loop.call_later(0, self._repeat, CHECK_SECONDS, self._report)
 
@@ -188,9 +189,6 @@ class Notifier:
         """Call `action` now, and then every `seconds` until `close`."""
         action()
         self._timers[action] = asyncio.get_running_loop().call_later(seconds, self._repeat, seconds, action)
-
-    def _send_watchdog(self) -> None:
-        self._socket.send("WATCHDOG=1")
 
     def _report(self) -> None:
         """Send the run's status line. Add READY=1 when it has become ready, and ask for time while it needs some."""

@@ -6,6 +6,8 @@ its row, its field, and an entry in the `counters` of its node's facts.
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from streamweave_lab.showing import how_many
@@ -53,3 +55,11 @@ DECLARED = (
 )
 """These are None in a node whose facts do not declare them."""
 COUNTERS = (*OF_ALL_NODES, *DECLARED)
+
+
+def sum_counts(counts: Iterable[Mapping[str, int]]) -> dict[str, int]:
+    """Return the sum of each count by its name."""
+    total: Counter[str] = Counter()
+    for each in counts:
+        total.update(each)
+    return dict(total)

@@ -309,7 +309,7 @@ class RowTypes:
         guessed = [name for name in kinds if name not in self._given_types]
         for name in filter(whole.sees, guessed):
             if kinds[name] in ("float", BY_CELL) and not whole.of(name) & NEEDS_VALUES and not self._spelling.decimal:
-                self.watch.expect_merging(name)
+                self.watch.may_merge.add(name)
         for view in whole.views:
             text_only = self._text_only_under(view.uses)
             relevant = guessed if view.needs_all_rows else filter(view.own.sees, guessed)

@@ -47,18 +47,15 @@ class TypeWatch:
         self._findings = findings
         self._absent = absent
         self._tests: dict[str, list[tuple[View, Test]]] = {}
-        self._may_merge: set[str] = set()
+        self.may_merge: set[str] = set()
+        """The columns of numbers that no node is known to calculate with."""
         self._would_accept: dict[str, View] = {}
         """By column: a node whose results would include a row that is refused for that column."""
 
     @property
     def names(self) -> set[str]:
         """The columns that `look` still wants to see."""
-        return self._may_merge.union(self._tests)
-
-    def expect_merging(self, name: str) -> None:
-        """Watch a column of numbers that no node is known to calculate with."""
-        self._may_merge.add(name)
+        return self.may_merge.union(self._tests)
 
     def expect_other_kind(self, name: str, view: View) -> None:
         """Watch a column that would have another type if the graph ended at this node."""
@@ -87,7 +84,7 @@ class TypeWatch:
             if view := next((view for view, differs in self._tests.get(name, ()) if differs(texts)), None):
                 differing[view].append(name)
                 self._tests.pop(name, None)
-            if name in self._may_merge:
+            if name in self.may_merge:
                 self._look_for_merging(name, texts)
         for view, names in differing.items():
             self._warn(view, sorted(names))
@@ -106,7 +103,7 @@ class TypeWatch:
             )
             self._findings.warn("data.texts_merged", text)
         if len(seen) >= _MAX_FRACTIONS:
-            self._may_merge.discard(name)
+            self.may_merge.discard(name)
 
     def note_labels(self, name: str) -> None:
         """Warn that a column stays text, because its texts may as well be prices such as 2.5 and 2.50."""

@@ -26,7 +26,7 @@ from streamweave_lab.engine.readings.unvalidated import document
 from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.facts import Facts
-from streamweave_lab.graph.node import Sink
+from streamweave_lab.graph.node import Sink, role_of
 from streamweave_lab.graph.quiet import quiet_limit
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.supervision import guarantee_under
@@ -130,7 +130,7 @@ class NodeReader:
             NodeStatus,
             name=node.name,
             kind=runner.kind,
-            role=_role(runner),
+            role=role_of(node),
             state=self._state(runner),
             items_in=runner.items_in.copy(),
             items_out=runner.items_out.copy(),
@@ -201,12 +201,6 @@ class NodeReader:
 
 def _time_or_none(event_time: float) -> float | None:
     return None if event_time == -inf else event_time
-
-
-def _role(runner: NodeRunner) -> str:
-    if isinstance(runner, SourceRunner):
-        return "source"
-    return "sink" if isinstance(runner.node, Sink) else "step"
 
 
 def _items_held(runner: NodeRunner) -> int:

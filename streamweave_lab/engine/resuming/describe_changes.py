@@ -51,8 +51,8 @@ def what_changed(graph: Graph, snapshots: Mapping[str, NodeSnapshot], removed: I
         "removed": list(removed),
         "state kept": with_state,
     }
-    parts = [f"continues at {_listed(positions)}" if positions else "continues"]
-    parts += [f"{title}: {_listed(names)}" for title, names in names_by_title.items() if names]
+    parts = [f"continues at {some_of(positions, _MAX_NAMES)}" if positions else "continues"]
+    parts += [f"{title}: {some_of(names, _MAX_NAMES)}" for title, names in names_by_title.items() if names]
     if new_code:
         parts.append(OLD_RESULTS)
     return "; ".join(parts)
@@ -61,11 +61,7 @@ def what_changed(graph: Graph, snapshots: Mapping[str, NodeSnapshot], removed: I
 def what_is_new(graph: Graph, snapshots: Mapping[str, NodeSnapshot]) -> str:
     """Return a line that names only the nodes with new code; "" if there is none."""
     new_code = nodes_with_new_code(graph, snapshots)
-    return f"new code: {_listed(new_code)}; {OLD_RESULTS}" if new_code else ""
-
-
-def _listed(names: list[str]) -> str:
-    return some_of(names, _MAX_NAMES)
+    return f"new code: {some_of(new_code, _MAX_NAMES)}; {OLD_RESULTS}" if new_code else ""
 
 
 def say_under_the_cell(run: str, line: str, *, is_warning: bool = False) -> None:

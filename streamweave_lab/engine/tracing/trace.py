@@ -148,7 +148,7 @@ class Trace:
         late_steps = (step for step in recording.steps if any("late" in end.kind for end in step.ends))
         if late := [step.n for step in source_items_of(late_steps)]:
             noun = "item" if len(late) == 1 else "items"
-            lines.append(f"Late: {noun} {_some(late)}; follow(n={late[0]}) says why.")
+            lines.append(f"Late: {noun} {some_of(late)}; follow(n={late[0]}) says why.")
         if recording.failure:
             lines.append(f"It ends after item {len(recording.items)}, because {recording.failure}.")
         return "\n".join(lines + recording.notes)
@@ -198,8 +198,8 @@ class Trace:
         for n in numbers:
             by_node.setdefault(places[n - 1].node, []).append(n)
         if len(by_node) == 1:
-            return _some(numbers)
-        return ", ".join(f"{_some(own)} ({node})" for node, own in by_node.items())
+            return some_of(numbers)
+        return ", ".join(f"{some_of(own)} ({node})" for node, own in by_node.items())
 
     def _beyond(self) -> str:
         """Return what to do if the wanted item or result may come after the end of the trace."""
@@ -210,7 +210,3 @@ class Trace:
         if recording.is_cut:
             return f". The trace has only the first {count}; trace more with items=, or others with inputs="
         return ""
-
-
-def _some(numbers: list[int]) -> str:
-    return some_of([str(number) for number in numbers], 10)

@@ -9,16 +9,13 @@ from typing import Annotated, Any, ClassVar
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
 
+from streamweave_lab.config.messages import int_if_whole
+
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
 """The positional and the keyword arguments of a verb."""
 
 
-def _int_if_whole(value: Any) -> Any:
-    """Accept 3.0 for 3: in JSON both are integers."""
-    return int(value) if isinstance(value, float) and value.is_integer() else value
-
-
-WholeNumber = Annotated[int, BeforeValidator(_int_if_whole)]
+WholeNumber = Annotated[int, BeforeValidator(int_if_whole)]  # in JSON, 3.0 is an integer too
 Seconds = Annotated[float, Field(ge=0, le=86_400, allow_inf_nan=False)]
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.operand_uses import constants_in, use_of_operands
@@ -23,23 +23,25 @@ Meaning = Callable[[Any], Any]
 _EQUALITY = ("==", "is_in")
 
 
-class Cells(NamedTuple):
-    """The fields of one node's expressions that are cells, by their names at that node."""
+def with_cells(
+    origins: Mapping[str, CellOrigin], expression: Expression, above: tuple[Expression, ...] = ()
+) -> Expression:
+    """Return an expression that reads its cells rightly.
 
-    origins: Mapping[str, CellOrigin]
-
-    def bound(self, expression: Expression, above: tuple[Expression, ...] = ()) -> Expression:
-        """Return an expression that reads its cells rightly. It is a part of the operators `above`, innermost first."""
-        if self.origins.keys().isdisjoint(expression.fields):
-            return expression
-        if expression.symbol == "field":
-            field = Expression("field", *expression.operands)
-            field._meaning = _meaning_of(field.operands[0], self.origins[field.operands[0]], above)
-            return field
-        if expression.symbol != "tuple":
-            above = (expression, *above)
-        operands = (self.bound(each, above) if isinstance(each, Expression) else each for each in expression.operands)
-        return Expression(expression.symbol, *operands)
+    `origins` has the fields that are cells. The expression is a part of the operators `above`, innermost first.
+    """
+    if origins.keys().isdisjoint(expression.fields):
+        return expression
+    if expression.symbol == "field":
+        field = Expression("field", *expression.operands)
+        field._meaning = _meaning_of(field.operands[0], origins[field.operands[0]], above)
+        return field
+    if expression.symbol != "tuple":
+        above = (expression, *above)
+    operands = (
+        with_cells(origins, each, above) if isinstance(each, Expression) else each for each in expression.operands
+    )
+    return Expression(expression.symbol, *operands)
 
 
 def _meaning_of(name: str, origin: CellOrigin, above: tuple[Expression, ...]) -> Meaning | None:

@@ -17,6 +17,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import islice, permutations
 from types import FunctionType
 from typing import Any, NamedTuple
@@ -24,7 +25,7 @@ from typing import Any, NamedTuple
 from streamweave_lab.errors import ConfigError, NoSuchFieldError
 from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.facts import Facts, facts_of
-from streamweave_lab.graph.fields.cells import Cells
+from streamweave_lab.graph.fields.cells import with_cells
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import COMPARISONS
 from streamweave_lab.graph.fields.operand_uses import use_of_operands
@@ -89,7 +90,7 @@ def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses]) -> None:
         cells = [each.cells.get(node.name, {}) for each in uses.values()]
         origins = {name: _joint([each[name] for each in cells if name in each]) for name in set().union(*cells)}
         if origins and isinstance(node, TakesSettings):
-            node._with_cells = Cells(origins).bound
+            node._with_cells = partial(with_cells, origins)
             if not settings_of(node):  # otherwise this happens with each configuration
                 node._bind_expressions(node._with_cells)
 

@@ -11,15 +11,15 @@ nodes, and shows the edge as the user drew it.
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Container, Iterable, Mapping, Sequence
-from typing import Any, Literal, TypeVar
+from typing import Any, TypeVar
 
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.node import Node, Sink
+from streamweave_lab.graph.node import Node, role_of
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
 from streamweave_lab.status.condition import Condition, readiness, reason, reasons_of
-from streamweave_lab.status.counters import COUNTERS, DECLARED, OF_ALL_NODES
+from streamweave_lab.status.counters import COUNTERS, DECLARED, OF_ALL_NODES, sum_counts
 from streamweave_lab.status.delivery import deliveries, weakest
 from streamweave_lab.status.diagnosis.across_shards import Loads, diagnosis_of
 from streamweave_lab.status.document import (
@@ -257,7 +257,7 @@ def _combine_node(
     return NodeStatus(
         name=node.name,
         kind=node.kind,
-        role=_role_of(node),
+        role=role_of(node),
         state=next((state for state in _NODE_STATES if any(each.state == state for each in parts)), "idle"),
         items_in=sum_counts([dict.fromkeys(node.inputs, 0), *(each.items_in for each in parts)]),
         items_out=sum_counts([dict.fromkeys(node.outputs, 0), *(each.items_out for each in parts)]),
@@ -294,12 +294,6 @@ def _combine_node(
         stands_for=_max_known(each.stands_for for each in parts),
         **counts,
     )
-
-
-def _role_of(node: Node) -> Literal["source", "step", "sink"]:
-    if not node.inputs:
-        return "source"
-    return "sink" if isinstance(node, Sink) else "step"
 
 
 def _with_lateness(node: NodeStatus, graph: Graph, parts: Mapping[str, Sequence[NodeStatus]]) -> NodeStatus:
@@ -408,14 +402,6 @@ def _combine_checkpoints(graph: Graph, shards: Sequence[Status]) -> CheckpointSt
             name: n for name, n in sum_counts(each.positions for each in checkpoints).items() if name in graph.nodes
         },
     )
-
-
-def sum_counts(counts: Iterable[Mapping[str, int]]) -> dict[str, int]:
-    """Return the sum of each count by its name."""
-    total: Counter[str] = Counter()
-    for each in counts:
-        total.update(each)
-    return dict(total)
 
 
 def _sum_known(values: Iterable[int | None]) -> int | None:

@@ -10,6 +10,8 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.status.counters import sum_counts
+
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.runners.node import NodeRunner
 
@@ -38,10 +40,7 @@ def summed_counts(parts: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     """Return what a node has counted on several shards together, in the form of `counts_of`."""
     total: dict[str, Any] = {name: sum(part.get(name, 0) for part in parts) for name in (*_NUMBERS, "partly_late")}
     for name in ("in", "out", "edges", "dropped_by"):
-        sums = Counter[str]()
-        for part in parts:
-            sums.update(part.get(name, {}))
-        total[name] = dict(sums)
+        total[name] = sum_counts(part.get(name, {}) for part in parts)
     kinds = Counter[tuple[Any, ...]]()
     for part in parts:
         for *kind, count in part.get("error_kinds", ()):
