@@ -329,13 +329,11 @@ def _fit_heights(layer: list[Cell], pulls: list[_Pull]) -> None:
 
 def _packed_offsets(layer: list[Cell]) -> list[float]:
     """Return how far each cell lies below the first if all are as close as allowed."""
-    offsets, down = [], 0.0
-    for i, cell in enumerate(layer):
-        if i:
-            above = layer[i - 1]
-            gap = GAP if above.is_node and cell.is_node else GAP / 2
-            down += (above.height + cell.height) / 2 + gap
-        offsets.append(down)
+    offsets = [0.0]
+    for above, cell in pairwise(layer):
+        gap = GAP if above.is_node and cell.is_node else GAP / 2
+        distance = (above.height + cell.height) / 2 + gap
+        offsets.append(offsets[-1] + distance)
     return offsets
 
 

@@ -110,7 +110,7 @@ def draw_svg(shape: GraphShape, look: GraphLook | None = None) -> str:
         f"<title>{_escape(describe(shape))}</title>",
         *_draw_edges(shape.edges, links, placed, look),
         *(_draw_node(node, placed.boxes[node.name], look.node(node)) for node in shape.nodes),
-        *_draw_port_labels(shape.edges, placed, look),
+        *_draw_port_labels(shape.edges, links, placed, look),
         "</svg>",
     ]
     return "\n".join(parts)
@@ -265,20 +265,18 @@ def _tone_sign(box: Box, look: NodeLook) -> str:
     return f'<path d="M{_px(x)} {_px(y)}{_SIGNS[look.tone]}" fill="none" stroke="#fff" stroke-width="1.75"/>'
 
 
-def _draw_port_labels(edges: Iterable[EdgeShape], placed: Layout, look: GraphLook) -> Iterable[str]:
+def _draw_port_labels(edges: Iterable[EdgeShape], links: list[Link], placed: Layout, look: GraphLook) -> Iterable[str]:
     """Draw the name of each port other than `in` and `out`, once, on its edge."""
     labelled_ports = set()
-    for edge, route in zip(edges, placed.routes, strict=True):
-        _, out = split_port(edge.source)
-        _, into = split_port(edge.target)
+    for edge, link, route in zip(edges, links, placed.routes, strict=True):
         (start_x, start_y), (end_x, end_y) = route[0], route[-1]
-        if out != "out" and edge.source not in labelled_ports:
+        if link.out != "out" and edge.source not in labelled_ports:
             labelled_ports.add(edge.source)
-            colour = _LABEL_COLOUR if look.calm else _SPECIAL_LABELS.get(out, _LABEL_COLOUR)
-            yield _draw_label(start_x + 7 + _label_width(out) / 2, start_y, out, colour)
-        if into != "in" and edge.target not in labelled_ports:
+            colour = _LABEL_COLOUR if look.calm else _SPECIAL_LABELS.get(link.out, _LABEL_COLOUR)
+            yield _draw_label(start_x + 7 + _label_width(link.out) / 2, start_y, link.out, colour)
+        if link.into != "in" and edge.target not in labelled_ports:
             labelled_ports.add(edge.target)
-            yield _draw_label(end_x - 13 - _label_width(into) / 2, end_y, into, _LABEL_COLOUR)
+            yield _draw_label(end_x - 13 - _label_width(link.into) / 2, end_y, link.into, _LABEL_COLOUR)
 
 
 def _draw_label(x: float, y: float, text: str, fill: str) -> str:

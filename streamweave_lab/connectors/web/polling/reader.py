@@ -15,7 +15,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from math import inf
 from threading import Event
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
@@ -45,12 +45,8 @@ class Poll:
     rows: NewRows
     """Selects the rows that earlier polls have not sent."""
     began_at: float
-
-
-class _PageResult(NamedTuple):
-    items: list[Any]
-    has_failed: bool
-    """Whether the page could not be read to its end. The last item then says why, and the poll is abandoned."""
+    has_failed: bool = False
+    """Whether a page could not be read to its end. Its last item then says why, and the poll is abandoned."""
 
 
 class PollReader(SplitReader):
@@ -88,13 +84,13 @@ class PollReader(SplitReader):
             state.poll = self._new_poll(old_position)
         poll = state.poll
 
-        items, has_failed = self._read_page(poll)
+        items = self._read_page(poll)
         position = dict(old_position)
-        ends_poll = has_failed or poll.pages.url is None
+        ends_poll = poll.has_failed or poll.pages.url is None
         if ends_poll:
             state.poll = None
             state.next_poll_at = poll.began_at + source.every
-            if not has_failed:
+            if not poll.has_failed:
                 # An unknown row without a key may be late, or an old one that has changed. Only the whole poll tells.
                 late_rows = poll.rows.recent.resolve_ambiguous()
                 items += self._to_items(late_rows)
@@ -145,7 +141,7 @@ class PollReader(SplitReader):
             self._state.warned_causes.add(cause)
             self._source.tell("source.gap", f"{self._source.name}: {sentence}", "warning")
 
-    def _read_page(self, poll: Poll) -> _PageResult:
+    def _read_page(self, poll: Poll) -> list[Any]:
         """Request the next page, and return its new rows as items."""
         source = self._source
         headers = {"Accept": "application/json, */*;q=0.1"} if source.format == "json" else {}
@@ -173,7 +169,7 @@ class PollReader(SplitReader):
             raise TypeError(f"it must give a list, not a {type(rows).__name__}")
         return [] if rows is None else collected(rows, f"items= of {self._source.name}")
 
-    def _take_rows_and_advance(self, page: Any, values: list[Any], answer: Answer, poll: Poll) -> _PageResult:
+    def _take_rows_and_advance(self, page: Any, values: list[Any], answer: Answer, poll: Poll) -> list[Any]:
         """Select the new rows of a decoded page, and move the poll on to the next page."""
         items = self._to_items(poll.rows.select_new(values))
         try:
@@ -184,7 +180,7 @@ class PollReader(SplitReader):
             # A plain ValueError, such as ours about a bad address, is a sentence already.
             why = error if type(error) is ValueError else f"next_page= has failed ({show_error(error)})"
             return self._failed_page(page, poll, why, items_before=items)
-        return _PageResult(items, has_failed=False)
+        return items
 
     def _next_page_pointer(self, page: Any, answer: Answer) -> Any:
         """Return the address or the parameters of the next page; something empty after the last."""
@@ -221,9 +217,10 @@ class PollReader(SplitReader):
             next(items) if row.error is None else source._refused(row.value, row.error, origin(row)) for row in rows
         ]
 
-    def _failed_page(self, raw: Any, poll: Poll, why: object, items_before: Sequence[Any] = ()) -> _PageResult:
-        """Return a result that ends with the page itself, as an item for the port `error`."""
+    def _failed_page(self, raw: Any, poll: Poll, why: object, items_before: Sequence[Any] = ()) -> list[Any]:
+        """Abandon the poll, and return items that end with the page itself, as an item for the port `error`."""
         server = self._source.server
         error = ValueError(f"page {poll.pages.number} of {server}: {server.hide(str(why))}; {_POLL_ABANDONED}")
         refused_page = self._source._refused(raw, error, Origin(str(server)))
-        return _PageResult([*items_before, refused_page], has_failed=True)
+        poll.has_failed = True
+        return [*items_before, refused_page]

@@ -159,11 +159,9 @@ def _next_message(connection: ClientConnection, server: WebServer) -> bytes:
     pong: Event | None = None
     while True:
         try:
-            payload = connection.recv(server.timeout / 2, decode=False)
+            return bytes(connection.recv(server.timeout / 2, decode=False))
         except TimeoutError:
             if pong is not None and not pong.is_set():
                 raise AwayError(f"{server} has not answered a ping in time", backoff=True) from None
             with suppress(ConnectionClosed):  # messages may have come before the end
                 pong = connection.ping()
-        else:
-            return bytes(payload)

@@ -14,7 +14,7 @@ the comments against the nodes and edges that are drawn.
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Iterable
+from collections.abc import Container
 from dataclasses import replace
 from difflib import get_close_matches
 from typing import Any, cast, get_args
@@ -95,12 +95,11 @@ class Comments:
         elif keyword not in ("begin", "end"):
             _one_of(_KEYWORDS, keyword, "a known word")  # raises, with a hint
 
-    def kinds_of(self, names: Iterable[str]) -> dict[str, str]:
+    def kinds_of(self, drawn: list[str]) -> dict[str, str]:
         """Return the kinds of the named nodes, or "" if a node has none, in the order in which comments name them.
 
         Raises: GraphError if a comment is about a node that is not drawn.
         """
-        drawn = list(names)
         # For each node's real name: how the comment has written it.
         written_by_name = {self._node_name(node, drawn): node for node in (*self.kinds, *self.supervision)}
         for name, node in written_by_name.items():
@@ -111,10 +110,8 @@ class Comments:
         kinds = {self._node_name(node, drawn): kind for node, kind in self.kinds.items()}
         return {**kinds, **{name: "" for name in drawn if name not in kinds}}
 
-    def notes(self, names: Iterable[str], edges: Container[EdgeShape]) -> MermaidNotes:
+    def notes(self, drawn: list[str], edges: Container[EdgeShape]) -> MermaidNotes:
         """Return everything but the kinds. Raises: GraphError if a comment names a node or edge that is not drawn."""
-        drawn = set(names)
-        bound: dict[str, tuple[Binding, ...]] = {}
         for keyword, bindings in self.bindings.items():
             for binding in bindings:
                 node = self._node_name(binding.port.rpartition(".")[0], drawn)
@@ -122,12 +119,11 @@ class Comments:
                     raise GraphError(
                         f"line {self.lines[binding]}: {keyword} {binding.name!r}: no node {node!r} is drawn"
                     )
-            bound[keyword] = tuple(bindings)
         supervision = {self._node_name(node, drawn): note for node, note in self.supervision.items()}
         capacities = {self._drawn_edge(edge, drawn, edges): items for edge, items in self.capacities.items()}
         return MermaidNotes(
-            inputs=bound["input"],
-            outputs=bound["output"],
+            inputs=tuple(self.bindings["input"]),
+            outputs=tuple(self.bindings["output"]),
             execution_mode=self.mode,
             shard=self.shard,
             supervision=supervision,

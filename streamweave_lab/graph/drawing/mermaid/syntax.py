@@ -13,6 +13,7 @@ from __future__ import annotations
 import re
 from collections.abc import Generator, Iterator
 from dataclasses import dataclass
+from itertools import product
 
 from streamweave_lab.errors import GraphError
 
@@ -134,9 +135,8 @@ def read_statement(text: str) -> Iterator[Named | Link]:
             link_id, position = id_match[1], id_match.end()
         label, position = _read_arrow(text, position)
         targets, position = yield from _read_boxes(text, position)
-        for source in sources:
-            for target in targets:
-                yield Link(source, target, label, link_id)
+        for source, target in product(sources, targets):
+            yield Link(source, target, label, link_id)
         sources = targets
 
 
