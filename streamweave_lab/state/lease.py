@@ -32,7 +32,7 @@ from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.state.file_errors import error_text
 from streamweave_lab.state.store import Checkpoint, Info
 from streamweave_lab.state.store_lock import turn
-from streamweave_lab.state.system_files import lock, move_own_file
+from streamweave_lab.state.system_files import is_file_at, lock, move_own_file
 
 Write = Callable[[Checkpoint], Info]
 
@@ -211,7 +211,7 @@ class LocalLease(Lease):
             handle = os.open(self._path, os.O_RDWR | os.O_CREAT, 0o666)
             try:
                 lock(handle)  # exclusive; it raises instead of waiting
-                if self._is_file_at_path(handle):  # else the previous owner has just deleted the file
+                if is_file_at(self._path, handle):  # else the previous owner has just deleted the file
                     self._handle = handle
             except (BlockingIOError, PermissionError) as error:
                 attempts_left -= 1  # try again if the file is locked only by a probe of `taken`
@@ -237,15 +237,8 @@ class LocalLease(Lease):
             os.close(handle)
         return None
 
-    def _is_file_at_path(self, handle: int) -> bool:
-        """Return whether the open file is still the one at the path, and not deleted or replaced."""
-        try:
-            return os.path.samestat(os.fstat(handle), self._path.stat())
-        except FileNotFoundError:
-            return False
-
     def _check_still_held(self) -> None:
-        if self._handle is None or not self._is_file_at_path(self._handle):
+        if self._handle is None or not is_file_at(self._path, self._handle):
             raise self.lost(None)
 
     def _release(self) -> None:
@@ -254,7 +247,7 @@ class LocalLease(Lease):
         if handle is not None:
             try:
                 with FileIO(handle) as file:
-                    if self._is_file_at_path(handle):
+                    if is_file_at(self._path, handle):
                         # Delete it while it is still locked, unless the system needs it closed first.
                         move_own_file(self._path.unlink, file.close)
             finally:

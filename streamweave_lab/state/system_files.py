@@ -23,6 +23,14 @@ _SHARING_VIOLATION = 32
 """The error of Windows for moving an open file."""
 
 
+def is_file_at(path: Path, handle: int) -> bool:
+    """Return whether the open file is still the one at the path, and not deleted or replaced."""
+    try:
+        return os.path.samestat(os.fstat(handle), path.stat())
+    except FileNotFoundError:
+        return False
+
+
 def may_be_open(error: BaseException) -> bool:
     """Return whether Windows may have raised an error because a program has a file open."""
     return getattr(error, "winerror", None) in (_ACCESS_DENIED, _SHARING_VIOLATION)

@@ -170,16 +170,15 @@ def _reload(run: BaseRun, say: Say, verify: float) -> None:
         _reopen_files(run)
     if notifier is not None:
         notifier.reload_begins()
-    if run.config is None or not files_of(run.config):  # not an error: logrotate sends SIGHUP to every service
-        say("there is no configuration file to reload; the files of sinks were reopened")
-        if notifier is not None:
-            notifier.reload_ended(refused="")
-        return
 
     def ended(sentence: str, refused: str = "") -> None:
         say(sentence)
         if notifier is not None:
             notifier.reload_ended(refused)
+
+    if run.config is None or not files_of(run.config):  # not an error: logrotate sends SIGHUP to every service
+        ended("there is no configuration file to reload; the files of sinks were reopened")
+        return
 
     def answered(request: Future[Reloaded]) -> None:
         if request.cancelled():  # the event loop has ended

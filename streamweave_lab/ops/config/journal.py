@@ -29,7 +29,7 @@ from streamweave_lab.config.text import reason_of
 from streamweave_lab.errors import StateError
 from streamweave_lab.installation import VERSION
 from streamweave_lab.showing import show
-from streamweave_lab.state.system_files import lock, move_own_file, sync_folder
+from streamweave_lab.state.system_files import is_file_at, lock, move_own_file, sync_folder
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -233,20 +233,13 @@ class Journal:
             is_new = not self.path.exists()
             with self.path.open("a+b", buffering=0) as file:  # a buffer would repeat a failed write at the close
                 lock(file.fileno(), wait=True)
-                if not self._is_current(file):
+                if not is_file_at(self.path, file.fileno()):
                     continue  # it was renamed while we waited
                 if is_new:
                     sync_folder(self.path.parent)
                 file.seek(0)
                 yield file
                 return
-
-    def _is_current(self, file: FileIO) -> bool:
-        """Return whether the path still leads to the open file."""
-        try:
-            return os.path.samestat(os.fstat(file.fileno()), self.path.stat())
-        except FileNotFoundError:
-            return False
 
 
 def keep_history(run: BaseRun, path: str | os.PathLike[str], reloads: Reloads, emit: Callable[..., object]) -> None:
@@ -263,14 +256,11 @@ def keep_history(run: BaseRun, path: str | os.PathLike[str], reloads: Reloads, e
     journal = Journal(path, run.name)
     try:
         mended = journal.mend()
-    except OSError as error:
-        raise _unwritable(journal, error) from error
-    earlier = journal.versions()
-    started, number = _number_after(earlier, history.versions[0])
-    try:
+        earlier = journal.versions()
+        started, number = _number_after(earlier, history.versions[0])
         journal.write(started)
     except OSError as error:
-        raise _unwritable(journal, error) from error
+        raise StateError(f"{journal.path} cannot be written: {reason_of(error)}") from error
     history.goes_on(earlier, started)  # puts the earlier versions before this process's own
     history.keeper = journal.write  # the history calls this for each later change
     history.place = str(journal.path)
@@ -294,10 +284,6 @@ def _number_after(earlier: tuple[Version, ...], first: Version) -> tuple[Version
         restores = None
     next_id = earlier[0].id + 1 if earlier else 1
     return replace(first, id=next_id, version=number, restores=restores), number
-
-
-def _unwritable(journal: Journal, error: OSError) -> StateError:
-    return StateError(f"{journal.path} cannot be written: {reason_of(error)}")
 
 
 def _unused_name(path: Path) -> Path:

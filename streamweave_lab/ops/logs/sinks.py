@@ -10,7 +10,6 @@ import contextlib
 import io
 import os
 import select
-import stat
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -19,6 +18,7 @@ from typing import Protocol
 
 from streamweave_lab.showing import printable
 from streamweave_lab.state.file_errors import explain_errors
+from streamweave_lab.state.system_files import is_file_at
 
 
 class Stream(Protocol):
@@ -113,7 +113,7 @@ class FileSink:
         """The descriptor; None while the file is not open."""
         self._has_half_line = False
         """Whether the file ends in a line that was written only in part."""
-        if self._path is not None and not _is_named_pipe(self._path):
+        if self._path is not None and not self._path.is_fifo():
             self._descriptor = self._open()
 
     def write(self, line: str) -> None:
@@ -140,18 +140,11 @@ class FileSink:
         """Return whether the path no longer leads to the open file."""
         if self._path is None:
             return False
-        try:
-            return not os.path.samestat(os.fstat(file), self._path.stat())
-        except FileNotFoundError:
-            return True
+        return not is_file_at(self._path, file)
 
     def _open(self) -> int:
         with explain_errors(self.name, "opened", what="a log"):
             return os.open(self.name, _APPEND_FLAGS, 0o666)
-
-
-def _is_named_pipe(path: Path) -> bool:
-    return path.exists() and stat.S_ISFIFO(path.stat().st_mode)
 
 
 def _write_some(file: int, data: memoryview) -> int:

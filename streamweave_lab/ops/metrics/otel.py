@@ -13,7 +13,6 @@ import math
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from types import TracebackType
 from typing import Any, Self
 from weakref import WeakSet
 
@@ -121,7 +120,7 @@ class Export:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
+    def __exit__(self, *_: object) -> None:
         self.close()
 
     def push(self, timeout: Duration = 10.0) -> bool:
