@@ -134,11 +134,18 @@ class Comparison(NamedTuple):
         outcome, reason = compare(old, new, is_ordered=is_ordered)
         if outcome is Outcome.ZERO and (is_ordered or node_of(port) not in self._behind_sums()):
             outcome = Outcome.ITEMS
+        if outcome is Outcome.ITEMS and node_of(port) in self._behind_flat_joins():
+            # Such a join fills in the columns that its inputs have shown so far.
+            is_alike = compare(_present(old), _present(new), is_ordered=False)[0].passes
+            outcome = Outcome.MERGED if is_alike else outcome
         if outcome is Outcome.ITEMS and self.program.reads_csv and not self._is_shown(port):
             converted = _converted(old, new)
             if compare(_without(converted, old), _without(converted, new), is_ordered=is_ordered)[0].passes:
                 return Outcome.UNSEEN, reason
         return outcome, reason
+
+    def _behind_flat_joins(self) -> set[str]:
+        return self.program.from_on(node for node, call in self.program.nodes.items() if "flat=True" in call.arguments)
 
     def _behind_sums(self) -> set[str]:
         return self.program.from_on(node for node, call in self.program.nodes.items() if "sw.sum" in call.arguments)
@@ -157,6 +164,15 @@ def _fields_with(kind: type, sent: list[Any]) -> set[str]:
 def _converted(old: list[Any], new: list[Any]) -> set[str]:
     """Return the fields that have texts, or missing values, in only one of two lists."""
     return {name for kind in (str, type(None)) for name in _fields_with(kind, old) ^ _fields_with(kind, new)}
+
+
+def _present(sent: list[Any]) -> list[Any]:
+    """Return rows without their missing values, and with sorted fields."""
+
+    def present(row: Any) -> Any:
+        return {name: row[name] for name in sorted(row) if row[name] is not None}
+
+    return [(present(row) if isinstance(row, dict) else row, time) for row, time in sent]
 
 
 def _without(names: set[str], sent: list[Any]) -> list[Any]:
