@@ -16,7 +16,7 @@ from sys import modules
 from threading import Lock, RLock
 from types import EllipsisType, ModuleType
 from typing import Any
-from weakref import WeakValueDictionary
+from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from streamweave_lab.graph.items.copying import copy_containers
 from streamweave_lab.graph.node import Node
@@ -38,7 +38,8 @@ _WITHOUT_DATA = (type(Lock()), type(RLock()), Logger, ModuleType, Pattern, Match
 
 
 def _equals_only_itself(kind: Any) -> bool:
-    return kind.__eq__ is object.__eq__ and bool(kind.__weakrefoffset__)
+    is_by_identity = kind.__eq__ is object.__eq__ and kind.__hash__ is object.__hash__
+    return is_by_identity and bool(kind.__weakrefoffset__)
 
 
 class SentCopies:
@@ -53,7 +54,7 @@ class SentCopies:
         self._known: WeakValueDictionary[int, Any] = WeakValueDictionary()
         """By id: the objects without `__eq__` that the program knows."""
         self._searched: set[type] = set()
-        self._first_seen: dict[int, tuple[Any, Imprint]] = {}
+        self._first_seen: WeakKeyDictionary[Any, Imprint] = WeakKeyDictionary()
         self._checks_left = _MAX_CHECKS
 
     def note_items(self, items: Sequence[Any]) -> None:
@@ -71,7 +72,7 @@ class SentCopies:
             return False
         if self._checks_left:
             self._checks_left -= 1
-            _, first = self._first_seen.setdefault(id(value), (value, Imprint(value, max_work=_WORK_PER_CHECK)))
+            first = self._first_seen.setdefault(value, Imprint(value, max_work=_WORK_PER_CHECK))
             if not first.matches(value):
                 self._warn(f"whose {kind.__name__} is an item or a global, so its first results show later changes")
         return not self._has_warned

@@ -13,6 +13,7 @@ import math
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+from types import TracebackType
 from typing import Any, Self
 from weakref import WeakSet
 
@@ -120,7 +121,7 @@ class Export:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
         self.close()
 
     def push(self, timeout: Duration = 10.0) -> bool:
