@@ -31,7 +31,8 @@ def test_an_edited_node_has_a_label_and_its_details_have_the_remedy(page: BarePa
     page.open(seen())
     expect(page.find(".sw-edited")).to_have_count(0)
     source, sink = seen().nodes
-    page.show(seen(6).model_copy(update={"nodes": (source, sink.model_copy(update={"edited": SAID}))}))
+    nodes = (source, sink.model_copy(update={"edited": SAID}))
+    page.show(seen(6).model_copy(update={"nodes": nodes, "with_old_code": (sink.name,)}))
     node = page.find(".sw-node[data-name=count]")
     expect(page.find(".sw-edited")).to_have_text(["edited since the start"])
     node.click()
