@@ -6,6 +6,7 @@ it: its generators are not used up, and its lists get no further items, and its 
 
 from __future__ import annotations
 
+import faulthandler
 import json
 import os
 import re
@@ -20,6 +21,7 @@ import streamweave_lab as sw
 from streamweave_lab.connectors.files.places import is_pipe
 from streamweave_lab.errors import RunFailedError
 from tests.own_outputs import can_be_copied, own_outputs
+from tests.processes import fork
 
 SHARDS = (1, 2, 7)
 _PATIENCE_SECONDS = 120
@@ -110,10 +112,14 @@ def _outcome(graph: sw.Graph, run_to_end: Callable[[], Any]) -> dict[str, Any]:
 
 
 def _in_a_fork(graph: sw.Graph, run_to_end: Callable[[], Any]) -> dict[str, Any]:
+    """Return the outcome. A fork that hangs or crashes writes the stacks of its threads to the test's stderr."""
     reading, writing = os.pipe()
-    if (child := os.fork()) == 0:
+    if (child := fork()) == 0:
         try:
+            stderr = os.dup(2)
+            faulthandler.enable(stderr)
             signal.signal(signal.SIGALRM, signal.SIG_DFL)
+            faulthandler.register(signal.SIGALRM, stderr, chain=True)
             signal.alarm(_PATIENCE_SECONDS)
             for output in (1, 2):
                 os.dup2(os.open(os.devnull, os.O_WRONLY), output)
@@ -124,8 +130,9 @@ def _in_a_fork(graph: sw.Graph, run_to_end: Callable[[], Any]) -> dict[str, Any]
     os.close(writing)
     with os.fdopen(reading) as pipe:
         answer = pipe.read()
-    os.waitpid(child, 0)
-    return json.loads(answer) if answer else {"did not end": True}
+    code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    assert answer, f"a fork that ran {graph.name} has ended with {code}, without an answer"
+    return json.loads(answer)
 
 
 @cache

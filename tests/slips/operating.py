@@ -27,6 +27,7 @@ from streamweave_lab.connector_base.driver.common import Driver
 from streamweave_lab.connectors import CSVFile, JSONLinesFile, ParquetFile, PostgresTable, SQLiteTable
 from streamweave_lab.errors import StreamweaveError
 from tests.ledger import Ledger, To, numbers_in
+from tests.processes import fork
 
 STEP = 4
 """How many new items each run gets before its checkpoint, and again after it."""
@@ -186,7 +187,7 @@ def operate(site: Site, act: Act) -> list[dict]:
     said.write_text("")
     for name in ("broken", "fail"):
         (site.folder / name).unlink(missing_ok=True)
-    if (child := os.fork()) == 0:
+    if (child := fork()) == 0:
         try:
             signal.alarm(90)
             _kill_at(site, act.kill_at)

@@ -1,8 +1,10 @@
 """Every sink writes the same rows on shards as on one loop."""
 
+import gc
 import sqlite3
 from contextlib import closing
 
+import duckdb
 import psycopg
 import pytest
 
@@ -48,3 +50,13 @@ def test_the_comparison_notices_other_rows_in_a_file(tmp_path, monkeypatch):
     sw.Graph("differs", spread_rows() >> WithItsName("lines", tmp_path / "rows.jsonl")).run_to_end()
     [difference] = comparison.differences
     assert "rows of lines" in difference
+
+
+def test_the_comparison_survives_a_client_that_an_earlier_test_has_left_as_garbage(monkeypatch):
+    comparison, earlier_test = Comparison(monkeypatch), [duckdb.connect()]
+    earlier_test.append(earlier_test)
+    gc.collect()  # from now on, only a full collection frees the cycle
+    del earlier_test
+    collects = sw.Map("collects", lambda _: gc.collect() >= 0)
+    sw.Graph("garbage", sw.Replay("one", [1]) >> collects >> sw.Collect("out")).run_to_end()
+    assert (comparison.compared, comparison.differences) == (1, [])
