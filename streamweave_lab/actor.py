@@ -7,6 +7,7 @@ and event loops that are given a copy of the context.
 
 from __future__ import annotations
 
+import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -53,6 +54,15 @@ def acting(who: str, why: str = "", request_id: str | None = None) -> Iterator[A
 def actor() -> Actor:
     """Return the author of the request that is being handled now; NOBODY outside any `acting` block."""
     return ACTING.get()
+
+
+def signal_actor(number: signal.Signals) -> str:
+    """Return the name under which a signal is the author of a request, such as "signal SIGTERM"."""
+    return f"signal {number.name}"
+
+
+SIGNAL_BY_ACTOR: dict[str | None, str] = {signal_actor(number): number.name for number in signal.Signals}
+"""The name of the signal, such as "SIGTERM", for each author that is a signal."""
 
 
 def clear_actor() -> None:

@@ -68,10 +68,10 @@ class GraphError(StreamweaveError):
     """A graph is invalid: a port is not connected, a name is used twice, it has a cycle, or types do not fit."""
 
 
-class ConfigError(StreamweaveError):
+class ConfigError(_CodedError):
     """A configuration was refused. `source` says where it is from; `problems` has a sentence for each fault."""
 
-    def __init__(self, source: str, problems: tuple[str, ...]) -> None:
+    def __init__(self, source: str, problems: tuple[str, ...], *, code: str | None = None) -> None:
         self.source = source
         self._with_fields = problems
         """The problems as they were given. Those of the class `FieldProblem` carry a field; users get plain texts."""
@@ -79,9 +79,9 @@ class ConfigError(StreamweaveError):
         text = "; ".join(problems)
         file_prefix = f"file {PurePath(source).name or source} "
         if text.startswith(file_prefix):  # do not name the file twice
-            super().__init__(f"{source} {text.removeprefix(file_prefix)}")
+            super().__init__(f"{source} {text.removeprefix(file_prefix)}", code=code)
         else:
-            super().__init__(f"{source}: {text}")
+            super().__init__(f"{source}: {text}", code=code)
 
 
 class IllegalMoveError(StreamweaveError):

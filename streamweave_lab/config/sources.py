@@ -97,7 +97,7 @@ def in_file(values: Mapping[str, Any], leaf_by_name: dict[str, Leaf], aliases: M
         if leaf_by_name[name].secret and pointer in values and pointer not in leaf_by_name:
             path_text = layer.values.pop(pointer)
             if isinstance(path_text, str):
-                _read_secret(layer, name, path_text, path.parent, place, has_value=name in layer.values)
+                _read_secret(layer, name, path_text, path.parent, f"in {path.name}", has_value=name in layer.values)
             else:
                 layer.problems.append(f"{pointer}: must be a text, the path of a file, in {path.name}")
     return layer
@@ -231,7 +231,7 @@ def _read_variable(
     pointer = f"{variable}_FILE"
     if leaf.secret and pointer in environ and pointer not in leaf_by_variable:
         has_value = leaf.name in layer.values
-        _read_secret(layer, leaf.name, environ[pointer], Path(), f"environment {pointer}", has_value=has_value)
+        _read_secret(layer, leaf.name, environ[pointer], Path(), f"by {pointer}", has_value=has_value)
 
 
 def _parse_variable(text: str, leaf: Leaf) -> Any:
@@ -276,14 +276,12 @@ def _misspelt_variables(environ: Mapping[str, str], leaf_by_variable: Mapping[st
 # --- Files of secrets ---
 
 
-def _read_secret(layer: Layer, name: str, path_text: str, base: Path, place: str, *, has_value: bool) -> None:
+def _read_secret(layer: Layer, name: str, path_text: str, base: Path, where: str, *, has_value: bool) -> None:
     """Read the secret field `name` from the file `path_text` into `layer`, or add a problem there.
 
-    A relative path starts at `base`. `place` is the source of the pointer. `has_value` says that this source has set
-    the field already.
+    A relative path starts at `base`. `where` names the source of the pointer, as "in a.toml" or "by X" do.
+    `has_value` says that this source has set the field already.
     """
-    # "file a.toml" becomes "in a.toml", and "environment X" becomes "by X".
-    where = place.replace("file ", "in ", 1).replace("environment ", "by ", 1)
     if has_value:
         layer.problems.append(f"{name}: is set both directly and as {name}_file, {where}; use only one of them")
         return
@@ -312,6 +310,6 @@ def _read_credential(layer: Layer, name: str, folder: str | None) -> None:
             name,
             str(Path(folder).absolute() / name),
             Path(),
-            "environment CREDENTIALS_DIRECTORY",
+            "by CREDENTIALS_DIRECTORY",
             has_value=False,
         )

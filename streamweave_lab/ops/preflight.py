@@ -4,7 +4,8 @@ The commands `validate` and `run` call it. It checks the configuration, then whe
 then the environment: files, folders, the port, and the store, which is the file, folder or database with checkpoints.
 
 A problem is a sentence. Subclasses of `str` classify some of them: an ExternalProblem is about something outside the
-configuration, such as the file of a secret, and a TransientProblem may go away by itself, such as a port in use.
+configuration, such as the file of a secret, and a TransientProblem may go away by itself, such as a port in use. A
+StoreProblem has the code of its error.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from dataclasses import dataclass, field
 from os import PathLike
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import Any, cast
+from typing import Any, Self, cast
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.asked_class import class_of_nodes
@@ -37,7 +38,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, configure_node
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.find_store import StoreOrPlace
-from streamweave_lab.state.outages import impatiently, is_locked_or_away
+from streamweave_lab.state.outages import impatiently, is_locked_or_away, problem_code
 from streamweave_lab.state.savepoint_returns import has_gone_back
 from streamweave_lab.state.savepoints import read_savepoint
 from streamweave_lab.state.store import Checkpoint, Store
@@ -51,10 +52,30 @@ TRY_AGAIN = 75  # EX_TEMPFAIL
 BAD_CONFIG = 78  # EX_CONFIG
 
 
-class BusyStoreProblem(TransientProblem):
+class StoreProblem(str):
+    """A sentence about the store. `code` is the `ProblemCode` of the error behind it."""
+
+    code = "other"
+
+    @classmethod
+    def of(cls, error: StateError) -> Self:
+        """Return the sentence for an error."""
+        problem = cls(f"store: {error}")
+        problem.code = problem_code(error)
+        return problem
+
+
+class TransientStoreProblem(StoreProblem, TransientProblem):
+    """The store cannot be used now, as when another run has it."""
+
+
+class BusyStoreProblem(TransientStoreProblem):
     """The store is locked or unreachable. A run may start all the same, because it waits for its store."""
 
-    __slots__ = ()
+
+def code_among(problems: Iterable[str]) -> str | None:
+    """Return the code of the first problem with the store; None if there is none."""
+    return next((problem.code for problem in problems if isinstance(problem, StoreProblem)), None)
 
 
 @dataclass(frozen=True)
@@ -240,15 +261,15 @@ def store_problems(store: Store | None, graph: str) -> Iterator[str]:
     elif isinstance(store, FolderStore) and "://" not in store.base:
         yield from (f"store: {problem}" for problem in _folder_write_problems(Path(store.base), will_be_created=True))
     try:
-        lock_problem = store.held(graph)  # a sentence if another run uses the store
+        held_error = store.held(graph)  # an error if another run uses the store
     except StateError as error:
-        problem_type = BusyStoreProblem if is_locked_or_away(error) else TransientProblem
-        yield problem_type(f"store: {error}")
+        problem_type = BusyStoreProblem if is_locked_or_away(error) else TransientStoreProblem
+        yield problem_type.of(error)
         return
     except OSError:
         return  # already reported above, or only noticed when the run writes
-    if lock_problem is not None:
-        yield TransientProblem(f"store: {lock_problem}")
+    if held_error is not None:
+        yield TransientStoreProblem.of(held_error)
 
 
 def checkpoint_problems(graph: str, store: Store | None, resume: ResumeChoice) -> Iterator[str]:
@@ -259,14 +280,14 @@ def checkpoint_problems(graph: str, store: Store | None, resume: ResumeChoice) -
         what = f"savepoint {resume!r}" if isinstance(resume, str) else f"checkpoint {resume}"
         yield f"store: there is no store yet, so there is no {what} of graph {graph!r}"
         return
-    try:
+    try:  # read it only to see whether that raises
         if isinstance(resume, int):
-            yield from (f"store: {problem}" for problem in store.verify(graph, resume))
+            store.read(graph, resume)
         # If an earlier start has gone back to this savepoint already, the next one does not need it.
         elif not has_gone_back(store, graph, resume):
-            read_savepoint(store, graph, resume)  # only to see whether it raises
+            read_savepoint(store, graph, resume)
     except StateError as error:
-        yield f"store: {error}"
+        yield StoreProblem.of(error)
 
 
 def begins_anew(graph: str, store: Store | None, resume: ResumeChoice) -> bool:

@@ -38,7 +38,7 @@ from streamweave_lab.recording.recorder import IDLE_SECONDS, ROUTINE_EVENTS
 from streamweave_lab.recording.starts import starts_in
 from streamweave_lab.recording.writer import wait_for_last_writes
 from streamweave_lab.showing import how_many, instant, show
-from streamweave_lab.state.file_errors import error_text
+from streamweave_lab.state.file_errors import store_error
 from streamweave_lab.state.find_store import as_store
 from streamweave_lab.state.lease import is_recent, process_identity
 from streamweave_lab.state.record_storage import RecordStorage, record_storage_of
@@ -50,6 +50,14 @@ _READ_ATTEMPTS = 3
 _IMPORT_SECONDS = 10.0
 """For so long after its start note, a process on another machine counts as alive without a lease. It is importing."""
 _NO_RECORD = "a run keeps one in its store, unless it was started with record=False or was of an earlier release"
+
+
+class SeveralGraphsError(StateError):
+    """A store has the records of several graphs, and none was chosen. `names` lists them, for a message."""
+
+    def __init__(self, storage: RecordStorage, names: str) -> None:
+        self.names = names
+        super().__init__(f"{storage} has the records of several graphs; choose one of {names} with graph=")
 
 
 class RecordedRun:
@@ -221,7 +229,7 @@ def read_record(store: Store | str | os.PathLike[str], graph: str | None = None)
         with closing(storage):
             record = read_from_storage(storage, graph)
     except OSError as error:
-        raise StateError(error_text(storage, "read", error)) from error
+        raise store_error(storage, "read", error) from error
     return _mark_live_processes(record, store)
 
 
@@ -289,7 +297,7 @@ def _list_segments(storage: RecordStorage, graph: str | None) -> list[Segment]:
     if not names:
         raise StateError(f"there is no record in {storage}: check the path of the store; {_NO_RECORD}")
     if graph is None:
-        raise StateError(f"{storage} has the records of several graphs; choose one of {names} with graph=")
+        raise SeveralGraphsError(storage, names)
     raise StateError(f"{storage} has no record of graph {graph!r}; it has {names}")
 
 

@@ -20,6 +20,7 @@ from dataclasses import replace
 from math import inf
 from threading import Event, Lock, Thread
 
+from streamweave_lab.actor import SIGNAL_BY_ACTOR
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.recording import vitals
 from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MOMENT, ROUTINE, Entry
@@ -93,8 +94,8 @@ class Recorder:
             self._latest_routine[event.event, event.node] = event
             return
         self._new_events.append(event)
-        if event.event in _ENDING_EVENTS and (event.by or "").startswith("signal "):
-            self.signal = (event.by or "").removeprefix("signal ")
+        if event.event in _ENDING_EVENTS and event.by in SIGNAL_BY_ACTOR:
+            self.signal = SIGNAL_BY_ACTOR[event.by]
         if event.level != "info" or event.event in _ENDING_EVENTS:
             self._wake.set()
 

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -21,9 +20,10 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
+from streamweave_lab.recording.reading import SeveralGraphsError
 from streamweave_lab.showing import printable
 from streamweave_lab.status.ending import end_of_event
-from streamweave_lab.status.older import event_code
+from streamweave_lab.status.older import event_code, printed_code, printed_refusal
 from streamweave_lab.status.run_end import RunEnd, as_killed
 
 if TYPE_CHECKING:
@@ -62,12 +62,7 @@ _STATE_AFTER_EVENT = {
     "run.suspending": "suspending",
 }
 _PRINTED_REFUSAL = "printed"
-"""The made-up event name of a plain line that matches `_REFUSAL_PATTERN`."""
-_REFUSAL_PATTERN = re.compile(r"(^|\s)(streamweave-lab: (?!SIG[A-Z]+ came )|Usage: streamweave-lab run ).*")
-"""`streamweave-lab run` prints this, and logs no event, if it has no store or its options are wrong.
-
-No event can replace it: the log's options may be the wrong ones, and a JSON line would show on stderr too.
-"""
+"""The made-up event name of a plain line with which a command refuses to start."""
 
 
 @dataclass(frozen=True)
@@ -87,8 +82,10 @@ async def record_in(store: str, graph: str = "") -> OpenedRecord | None:
         if store:
             return await asyncio.to_thread(sw.open_record, store, graph or None)
         print("Fill in `store` to see the record of the last runs.")
+    except SeveralGraphsError as error:
+        print(printable(f"The store has the records of several graphs; choose one of {error.names} as `graph_name`."))
     except StateError as error:
-        print(printable(f"There is no record to show: {error}".replace("with graph=", "as `graph_name`")))
+        print(printable(f"There is no record to show: {error}"))
     return None
 
 
@@ -165,7 +162,9 @@ def _logged_ends(log: str, has_ended: bool) -> list[RunEnd]:
             ends.append(RunEnd("running", started_at=line.at, state=state))
         if ends[-1].how == "running" or line.event == "run.refused":  # otherwise keep the first reason for its end
             ends[-1] = _with_event(ends[-1], line)
-    return [as_killed(end) if has_ended or end is not ends[-1] else end for end in ends]
+    if has_ended:
+        return [as_killed(end) for end in ends]
+    return [as_killed(end) for end in ends[:-1]] + ends[-1:]
 
 
 def _is_next_process(last: RunEnd, line: _Line) -> bool:
@@ -186,7 +185,8 @@ def _with_event(end: RunEnd, line: _Line) -> RunEnd:
     if line.event == _PRINTED_REFUSAL:
         # The printed line is a refusal only if the process has logged no event before it.
         is_first = end.heard_at is None and end.state == "starting"
-        return replace(end, how="refused", heard_at=line.at, summary=line.message) if is_first else end
+        refused = replace(end, how="refused", heard_at=line.at, summary=line.message, problem_code=line.code)
+        return refused if is_first else end
     end = replace(end, heard_at=line.at, state=_STATE_AFTER_EVENT.get(line.event, end.state))
     if line.event == "node.failed":
         return replace(end, node=line.node or "a node", error=line.message, problem_code=line.code)
@@ -206,8 +206,8 @@ def events_in_log(log: str) -> Iterator[_Line]:
     """Yield the events in a log. The alternative keys are those of the different profiles."""
     at = None  # a plain line has no time, and gets that of the event before it
     for line in log.splitlines():
-        if "{" not in line and (printed := _REFUSAL_PATTERN.search(line)):
-            yield _Line(_PRINTED_REFUSAL, printed[0].strip(), at, cause=None, node=None)
+        if "{" not in line and (printed := printed_refusal(line)):
+            yield _Line(_PRINTED_REFUSAL, printed, at, cause=None, node=None, code=printed_code(printed))
         try:
             entry = json.loads(line[line.index("{") :])
         except (ValueError, RecursionError):  # a line of systemd, or one that the graph has printed

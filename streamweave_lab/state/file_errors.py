@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
-from streamweave_lab.errors import ProblemCode, StateError
+from streamweave_lab.errors import ConfigError, ProblemCode, StateError
 from streamweave_lab.state.system_files import may_be_open
 
 E = TypeVar("E", bound=BaseException)
@@ -121,6 +121,12 @@ def error_text(place: object, action: str, error: BaseException, *, what: str = 
     return f"{place} cannot be {action}: {reason}" + (f"; {remedy}" if remedy else "")
 
 
+def store_error(place: object, action: str, error: BaseException) -> StateError:
+    """Return a StateError with the message of `error_text`, for an error that a store's own file or database gave."""
+    code = "damaged" if means_damage(error) else stated_code(error)
+    return StateError(error_text(place, action, error), code=code)
+
+
 def means_damage(error: BaseException) -> bool:
     """Return whether an error that was raised while reading a SQLite file says that the file is damaged."""
     # Python raises errors without a code when a text cell has bytes that are not text. That is damage too.
@@ -168,7 +174,7 @@ def stated_code(error: BaseException) -> str | None:
             or getattr(error, "sqlstate", None) in sqlstates
         ):
             return code
-    return error.problem_code if isinstance(error, StateError) else None
+    return error.problem_code if isinstance(error, StateError | ConfigError) else None
 
 
 def causes_of(error: BaseException | None) -> Iterator[BaseException]:

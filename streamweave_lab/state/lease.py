@@ -28,8 +28,8 @@ from uuid import uuid4
 from weakref import WeakValueDictionary
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.errors import StateError, StoreHeldError
-from streamweave_lab.state.file_errors import error_text
+from streamweave_lab.errors import StoreHeldError
+from streamweave_lab.state.file_errors import store_error
 from streamweave_lab.state.store import Checkpoint, Info
 from streamweave_lab.state.store_lock import turn
 from streamweave_lab.state.system_files import is_file_at, lock, move_own_file
@@ -104,7 +104,7 @@ class Lease(ABC):
                 self._check_still_held()
                 return self._write(checkpoint)
         except OSError as error:
-            raise StateError(error_text(self.what, "written", error)) from error
+            raise store_error(self.what, "written", error) from error
         finally:
             if self._has_left:  # `leave` was called during this write, and could not release the lease
                 self.leave()

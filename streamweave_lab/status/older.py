@@ -3,6 +3,8 @@
 Older releases had only sentences where programs now find a cause, a code or a name. Whoever reads a document of another
 process, over HTTP or from a record, passes it through `completed`. A document of this release comes back unchanged.
 
+The line that a refused command prints has no code in any release, so `printed_refusal` reads that too.
+
 The texts below are what those releases wrote, and never change. No other module decides anything by such a text.
 """
 
@@ -22,6 +24,7 @@ T = TypeVar("T")
 
 _CANNOT_SEND_SUFFIX = " has items in hand that it cannot send"
 _FAILED_PREFIX = "failed: "
+_SUPPRESSED_EVENTS = r"(?P<message>.*) \(and (?P<suppressed>\d+) more since the last such event\)$"
 
 _CAUSE_BY_REASON_START: dict[str, ReasonCause] = {
     _FAILED_PREFIX: "failed",
@@ -56,6 +59,28 @@ _WORDS_BY_CODE: dict[ProblemCode, str] = {
 }
 """The words in the text of a problem. The first that are found decide."""
 _UNSAVED_END = re.compile("its last checkpoint is not written|its end is not in a checkpoint")
+
+_PRINTED_REFUSAL = re.compile(r"(^|\s)(streamweave-lab: (?!SIG[A-Z]+ came )|Usage: streamweave-lab run ).*")
+"""`streamweave-lab run` prints this, and logs no event, if it has no store or its options are wrong.
+
+No event can replace it: the log's options may be the wrong ones, and a JSON line would show on stderr too.
+"""
+_PRINTED_CLAUSES_BY_CODE: dict[ProblemCode, tuple[str, ...]] = {
+    "disk_full": (
+        r"; free space on its disk, or use a \w+ on a larger one",
+        r"[:\]] (No space left on device|Disk quota exceeded|File too large|database or disk is full)(;|$)",
+    ),
+    "damaged": (
+        r" restore it from a copy, or move it away to start from nothing$",
+        r" is intact; (resume from a savepoint, )?restore the store from a copy, or ",
+        r" is damaged: .*; use another one(, or a copy of the store)?$",
+        r" is damaged, or not a SQLite file: ",
+        r": its manifest is damaged \(its sha256 ",
+        r": checkpoint .+ is damaged: (the state of node|its|it is stored as) ",
+        r": this state is damaged(:| at byte) ",
+    ),
+}
+"""Whole clauses, because such a line also has the user's names, paths and errors, which may have any single words."""
 
 _FACTS_IN_REASON = {
     "outage": r"^(?:shard \d+: )?(?!shard \d+: |the run waits: )(?P<node>.+?) waits: ",
@@ -107,6 +132,20 @@ def event_code(event: str, message: str) -> str | None:
         return _code_in(message)
     words, code = _CODE_IN_EVENT.get(event, ("", None))
     return code if re.search(words, message) else None
+
+
+def printed_refusal(line: str) -> str | None:
+    """Return the refusal that a command has printed in this line of a log, if any."""
+    printed = _PRINTED_REFUSAL.search(line)
+    return printed[0].strip() if printed else None
+
+
+def printed_code(refusal: str) -> str:
+    """Return the code of what `printed_refusal` has found."""
+    for code, clauses in _PRINTED_CLAUSES_BY_CODE.items():
+        if re.search("|".join(clauses), refusal):
+            return code
+    return "other"
 
 
 def refused_fields(refused: tuple[str, ...]) -> tuple[str, ...]:
@@ -225,9 +264,8 @@ def _with_event_fields(event: EventStatus, status: Status) -> EventStatus:
         new_fields["error"] = status.reasons[0].removeprefix(_FAILED_PREFIX)
     elif event.event in ("node.failed", "node.item_refused", "node.item_skipped"):
         # Of many similar events, only some were kept, and their message counted the others.
-        new_fields = _groups(
-            r"(?P<message>.*?)(?: \(and (?P<suppressed>\d+) more since the last such event\))?$", event.message
-        )
+        new_fields = {"message": event.message, "suppressed": None}
+        new_fields |= _groups(_SUPPRESSED_EVENTS, event.message)
         new_fields["error"] = new_fields["message"].removeprefix(f"{event.node}: ")
     return EventStatus.model_validate(event.model_dump(exclude_unset=True) | new_fields)
 

@@ -103,7 +103,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
     from streamweave_lab.cli.service.start_notes import StartNotes
     from streamweave_lab.ops.logs.logs import service_log
     from streamweave_lab.ops.logs.settings import VARIABLE as LOG_VARIABLE
-    from streamweave_lab.ops.preflight import BusyStoreProblem
+    from streamweave_lab.ops.preflight import BusyStoreProblem, code_among
     from streamweave_lab.ops.service_store import continue_in
     from streamweave_lab.ops.systemd import starting
 
@@ -124,7 +124,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
         problems = tuple(problem for problem in validation.problems if not isinstance(problem, BusyStoreProblem))
         if graph is None or problems:
             is_file_wrong = file is not None and validation.config is None
-            raise ConfigError(str(file if is_file_wrong else target.spec), problems)
+            raise ConfigError(str(file if is_file_wrong else target.spec), problems, code=code_among(problems))
         # The log is JSON lines. It goes to stderr by default, except in a terminal where the user has not asked for it.
         in_terminal = sys.stderr.isatty() and LOG_VARIABLE not in os.environ
         log_source = "--log" if options["log"] else f"environment {LOG_VARIABLE}"

@@ -185,9 +185,9 @@ def record_argument(options: dict[str, Any]) -> bool | str:
     from streamweave_lab.engine.events.recording import record_bytes
 
     try:
-        record_bytes(given)  # only to check the size
+        record_bytes(given, needs="--record needs off")  # only to check the size
     except ValueError as error:
-        raise click.UsageError(str(error).replace("record= needs False", "--record needs off")) from None
+        raise click.UsageError(str(error)) from None
     return given
 
 

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Literal
 
 from rich.console import Console
 
-from streamweave_lab.actor import acting
+from streamweave_lab.actor import SIGNAL_BY_ACTOR, acting
 from streamweave_lab.cli.errors import as_cli_options
 from streamweave_lab.cli.service.progress_bar import progress_view, watch
 from streamweave_lab.cli.service.serving import Serving, event_adder
@@ -271,7 +271,7 @@ def _is_printed(event: EventStatus) -> bool:
         return True
     if event.event == "run.previous":  # says how the previous run in this store ended
         return event.level != "info"
-    by_signal = (event.by or "").startswith("signal ")
+    by_signal = event.by in SIGNAL_BY_ACTOR
     return event.event in _ALWAYS_PRINTED or (event.event.startswith(_PRINTED_PREFIXES) and not by_signal)
 
 

@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from typing import Literal
 
-from streamweave_lab.actor import acting
+from streamweave_lab.actor import acting, signal_actor
 from streamweave_lab.cli.service.early_signals import DUPLICATE_SIGNAL_SECONDS, EARLY
 from streamweave_lab.cli.service.last_resort import LastResort
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -117,7 +117,7 @@ class _EndOnSignal:
             self._duplicate_until = arrived_at + DUPLICATE_SIGNAL_SECONDS
         self._received += 1
         # `acting` names the signal in the run's events. An IllegalMoveError means that the run has ended meanwhile.
-        with acting(f"signal {number.name}"), contextlib.suppress(IllegalMoveError):
+        with acting(signal_actor(number)), contextlib.suppress(IllegalMoveError):
             if self._received == 1 and self._run.status().state == "suspending":
                 self._say(f"already suspending, at most {self._drain_timeout:g} s more; signal again to stop now")
                 asyncio.get_running_loop().call_later(self._drain_timeout, self._stop)
@@ -194,7 +194,7 @@ def _reload(run: BaseRun, say: Say, verify: float) -> None:
             ended("; ".join([f"reloaded: {changes}", *report.notes]))
 
     try:
-        with acting("signal SIGHUP"):
+        with acting(signal_actor(signal.SIGHUP)):
             run.ask("reload", verify=verify).add_done_callback(answered)
     except IllegalMoveError as error:  # the run's state allows no reload
         ended(str(error), refused=str(error))

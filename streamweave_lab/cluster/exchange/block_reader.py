@@ -27,7 +27,7 @@ from streamweave_lab.cluster.exchange.blocks import Block, decode_entries
 from streamweave_lab.cluster.shard.commit import Unread, readings_from
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.showing import show_error
-from streamweave_lab.state.outages import SAY_AFTER, SILENT_SECONDS
+from streamweave_lab.state.outages import SAY_AFTER, SILENT_SECONDS, problem_code
 from streamweave_lab.state.stores.database import Database, TransactionalStore
 from streamweave_lab.state.stores.sqlite import SqliteStore
 
@@ -271,4 +271,6 @@ def _deliver(blocks: ShardBlocks, listed: _ListedBlock, data: bytes) -> None:
             blocks.put(listed.edge, listed.sender, Block(listed.number, decode_entries(data)))
         except user_failure() as error:
             why = error if isinstance(error, StateError) else f"they cause a {type(error).__name__}"
-            blocks.error = StateError(f"the items from shard {listed.sender} on {listed.edge} cannot be read: {why}")
+            blocks.error = StateError(
+                f"the items from shard {listed.sender} on {listed.edge} cannot be read: {why}", code=problem_code(error)
+            )

@@ -56,7 +56,9 @@ def _copy_newest(store: Store, graph: str, name: str, at_least: int) -> Savepoin
     """Copy the newest checkpoint to a savepoint. `at_least` is the id of the checkpoint that was just taken."""
     newest = store.latest(graph)  # not read by its id, because the store deletes old checkpoints as new ones come
     if newest is None or newest.id < at_least:
-        raise StateError(f"savepoint {name!r} of {graph} was not saved: checkpoint {at_least} is damaged; try again")
+        raise StateError(
+            f"savepoint {name!r} of {graph} was not saved: checkpoint {at_least} is damaged; try again", code="damaged"
+        )
     return write_savepoint(store, name, newest)
 
 

@@ -44,8 +44,11 @@ _SIZE_TEXT = re.compile(r"\d+(\.\d+)? ?[kmg]i?b", re.IGNORECASE)
 """The spellings that are accepted. ByteSize alone would also take "50m", which may be meant as minutes."""
 
 
-def record_bytes(record: object, *, has_store: bool = True) -> int:
-    """Return the size that the option `record=` asks for; 0 for no record. Raises: ValueError."""
+def record_bytes(record: object, *, has_store: bool = True, needs: str = "record= needs False") -> int:
+    """Return the size that the option `record=` asks for; 0 for no record. Raises: ValueError.
+
+    `needs` begins the message: it names the option, and its value for no record.
+    """
     if isinstance(record, bool):
         return RECORD_BYTES if record else 0
     size = record
@@ -53,7 +56,7 @@ def record_bytes(record: object, *, has_store: bool = True) -> int:
         size = int(TypeAdapter(ByteSize).validate_python(record))
     if not isinstance(size, int) or size < _MIN_RECORD_BYTES:
         least = byte_size(_MIN_RECORD_BYTES)
-        raise ValueError(f'record= needs False, or a size of at least {least} such as "50MB", not {show(record)}')
+        raise ValueError(f'{needs}, or a size of at least {least} such as "50MB", not {show(record)}')
     if not has_store:
         raise ValueError("record= needs a store=, such as sw.SqliteStore(path), to keep the record in")
     return size

@@ -136,8 +136,7 @@ def resume_from_memory(cut: Cut, graph: Graph, config: Config | None, *, allow_c
     checkpoint = cut.as_checkpoint(nodes)
     resume = resume_from(checkpoint, graph, allow_changed=allow_changed, label=EARLIER)
     kept = {name: each for name, each in resume.kept.items() if not _writes_elsewhere(graph[name], each)}
-    differs = config_differs(checkpoint, graph, config, label=EARLIER)
-    differs = differs.replace(f"{EARLIER} was written", f"{EARLIER} was started")  # that sentence is about a checkpoint
+    differs = config_differs(checkpoint, graph, config, label=EARLIER, made="started")
     return replace(resume, kept=kept, differs=differs)
 
 

@@ -18,10 +18,12 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.store import Checkpoint
 
 
-def config_differs(checkpoint: Checkpoint, graph: Graph, config: Config | None, *, label: str = "") -> str:
+def config_differs(
+    checkpoint: Checkpoint, graph: Graph, config: Config | None, *, label: str = "", made: str = "written"
+) -> str:
     """Describe how a configuration of `graph` differs from that of a checkpoint; "" if it does not.
 
-    The sentence calls the checkpoint by its id, unless it has a `label`.
+    The sentence calls the checkpoint by its id, unless it has a `label`. `made` says how it came to be.
     """
     present = NoSettings() if config is None else config
     if checkpoint.config is None or present.fingerprint() == checkpoint.config_sha256:
@@ -32,7 +34,7 @@ def config_differs(checkpoint: Checkpoint, graph: Graph, config: Config | None, 
     old_tuning = take_table(model, old).get(section_of(model), {})
     take_table(model, new)
     if old and isinstance(present, NoSettings):
-        return f"{label} was written with a configuration, but this run has none"
+        return f"{label} was {made} with a configuration, but this run has none"
     differences = "; ".join([*describe_differences(old, new), *_tuning_differences(old_tuning, graph, present)])
     return f"the configuration differs from that of {label}: {differences}" if differences else ""
 

@@ -31,7 +31,7 @@ from typing import Any
 
 from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.graph.own_names import OwnNames
-from streamweave_lab.state.file_errors import InUseError, error_text
+from streamweave_lab.state.file_errors import InUseError, store_error
 from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
 from streamweave_lab.state.manifest import (
     Manifest,
@@ -182,7 +182,7 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
         try:  # without the lock, because the previous owner may still be writing
             lease = self._lease(graph, alive).take()
         except OSError as error:
-            raise StateError(error_text(self.base, "written", error)) from error
+            raise store_error(self.base, "written", error) from error
         self._newly_held.add(graph)
         return lease
 
@@ -224,7 +224,7 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
             try:
                 yield
             except OSError as error:
-                raise StateError(error_text(self.base, action, error)) from error
+                raise store_error(self.base, action, error) from error
 
     def _check_server_answers(self) -> None:
         """Raise InUseError if the caller must not wait and the server behind a URL is silent."""

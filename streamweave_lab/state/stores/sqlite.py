@@ -25,7 +25,7 @@ from uuid import uuid4
 from weakref import WeakSet, finalize
 
 from streamweave_lab.errors import StateError, StoreHeldError
-from streamweave_lab.state.file_errors import DAMAGE_REMEDY, error_text, is_outage
+from streamweave_lab.state.file_errors import DAMAGE_REMEDY, is_outage, store_error
 from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
 from streamweave_lab.state.manifest import checksum, newer_format_text
 from streamweave_lab.state.outages import lock_wait_ms, may_wait, without_waiting
@@ -97,7 +97,7 @@ class SqliteStore(TransactionalStore):
         try:
             return self._lease(graph, alive).take()
         except OSError as error:
-            raise StateError(error_text(self.path, "written", error)) from error
+            raise store_error(self.path, "written", error) from error
 
     def held(self, graph: str) -> StoreHeldError | None:
         """Return the StoreHeldError that `hold` would raise now, or None. This changes nothing. Raises: OSError."""
@@ -160,7 +160,7 @@ class SqliteStore(TransactionalStore):
                     if db.in_transaction:
                         db.execute("ROLLBACK")
             except (sqlite3.Error, UnicodeDecodeError, OSError) as error:
-                raise StateError(error_text(self.path, "read", error)) from error
+                raise store_error(self.path, "read", error) from error
             finally:
                 self._close_if_idle()
 
@@ -188,7 +188,7 @@ class SqliteStore(TransactionalStore):
                         db.execute("ROLLBACK")
                     raise
             except (sqlite3.Error, UnicodeDecodeError, OSError) as error:
-                raise StateError(error_text(self.path, action, error)) from error
+                raise store_error(self.path, action, error) from error
             finally:
                 self._close_if_idle()
 
