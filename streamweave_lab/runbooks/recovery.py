@@ -57,7 +57,7 @@ async def works_unseen(incident: Incident, log_command: str, seconds: float) -> 
     loop = asyncio.get_running_loop()
     deadline = loop.time() + seconds
     old_lines = set((await incident.look(log_command)).text.splitlines())
-    while not incident.url or await obstacle(incident):
+    while not await _is_reached(incident):
         log = (await incident.look(log_command)).text
         new_log = "\n".join(line for line in log.splitlines() if line not in old_lines)
         has_restarted = any(line.event == "run.started" for line in events_in_log(new_log))
@@ -67,6 +67,12 @@ async def works_unseen(incident: Incident, log_command: str, seconds: float) -> 
             return _has_events_but_no_end(new_log)
         await asyncio.sleep(1)
     return False
+
+
+async def _is_reached(incident: Incident) -> bool:
+    if not incident.url:
+        return False
+    return await obstacle(incident) is None
 
 
 def _has_events_but_no_end(log: str) -> bool:

@@ -102,8 +102,10 @@ def scheduler_is_lost(status: Status) -> bool:
 
 def failed_write(status: Status) -> CheckpointStatus | ShardStatus | None:
     """Return the part of a Status whose `problem` is that a write to the store or to a sink fails."""
-    parts = (status.checkpoint, *status.shards)
-    return next((each for each in parts if each and each.problem and each.problem_code != "crashes"), None)
+    if status.checkpoint and status.checkpoint.problem:
+        return status.checkpoint
+    troubled = (shard for shard in status.shards if shard.problem)
+    return next((shard for shard in troubled if shard.problem_code != "crashes"), None)  # a crash is no failed write
 
 
 def store_problem(status: Status) -> str:

@@ -10,6 +10,7 @@ if TYPE_CHECKING:
     from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 
 _RUNNING = {"idle", "busy", "blocked"}
+_SHOWN_COUNTERS = [each for each in (*OF_ALL_NODES, NodeCounter("held", "{count} held"), *DECLARED) if each.words]
 
 
 def graph_lines(status: Status) -> list[str]:
@@ -28,8 +29,8 @@ def _node_cells(node: NodeStatus) -> list[str]:
 def _unusual_counts(node: NodeStatus) -> list[str]:
     """Return the counts that are 0 in a run without trouble."""
     results = "windows" if "makes windows" in node.traits else "results"
-    shown = (*OF_ALL_NODES, NodeCounter("held", "{count} held"), *DECLARED)
-    return [each.said(count, results) for each in shown if each.words and (count := getattr(node, each.field))]
+    counts = ((each, getattr(node, each.field)) for each in _SHOWN_COUNTERS)
+    return [each.said(count, results) for each, count in counts if count]
 
 
 def _port_counts(default_port: str, items: dict[str, int]) -> str:

@@ -109,7 +109,8 @@ def _storable(times: list[float]) -> list[float]:
 
 def _entry_as_list(entry: Entry) -> list[Any]:
     if isinstance(entry, Batch):
-        return [entry.items, entry.times and _storable(entry.times)]
+        times = None if entry.times is None else _storable(entry.times)
+        return [entry.items, times]
     if isinstance(entry, End):
         return [entry.run, "end", None]
     if isinstance(entry, Example):  # earlier releases take it for the End of another run, and so ignore it

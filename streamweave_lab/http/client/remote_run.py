@@ -371,7 +371,9 @@ async def _find_next_run(http: HttpClient, ended: weakref.ref[RemoteRun], last: 
     deadline = SYSTEM_CLOCK.now() + _NEXT_RUN_WAIT_SECONDS
     next_run = None
     try:
-        while SYSTEM_CLOCK.now() < deadline and not getattr(ended(), "detached", False):
+        while SYSTEM_CLOCK.now() < deadline:
+            if _is_detached(ended()):
+                break
             with suppress(RemoteError, RefusedRequest):
                 status = decoding.status(await http.get("/status"), http.url, before=None)
                 if status.graph == last.graph and status.started_at not in (None, last.started_at):
@@ -382,6 +384,10 @@ async def _find_next_run(http: HttpClient, ended: weakref.ref[RemoteRun], last: 
         if next_run is None:
             await http.close()
     return next_run
+
+
+def _is_detached(run: RemoteRun | None) -> bool:
+    return run is not None and run.detached
 
 
 def _sendable(argument: str, value: Any) -> Any:

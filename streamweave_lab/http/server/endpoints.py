@@ -370,6 +370,9 @@ def _with_operation(request: Request, operation: Operation, problem: Problem) ->
     return Problem(problem.status, problem.kind, problem.detail, problems=problem.problems, headers=headers, **members)
 
 
+_JSON_TYPE_NAMES = {list: "array", str: "string", bool: "boolean", type(None): "null"}
+
+
 def _parse_body(body: type[Body], text: bytes) -> Body:
     """Return the validated body. Raises: Problem 400 if it is not JSON, or 422 if it is the wrong JSON."""
     try:
@@ -378,7 +381,7 @@ def _parse_body(body: type[Body], text: bytes) -> Body:
         detail = f"the body is not JSON: {error}; send an object, such as {json.dumps(body.example)}"
         raise Problem(400, "malformed", detail) from error
     if not isinstance(document, dict):
-        kind = {list: "array", str: "string", bool: "boolean", type(None): "null"}.get(type(document), "number")
+        kind = _JSON_TYPE_NAMES.get(type(document), "number")
         detail = f"the body is a JSON {kind}; send an object, such as {json.dumps(body.example)}"
         raise Problem(422, "invalid", detail)
     try:

@@ -275,7 +275,9 @@ _servers: weakref.WeakSet[_ServerThread] = weakref.WeakSet()
 
 async def check_regularly(checks: list[Callable[[], None]]) -> None:
     """Call each of `checks` every `CHECK_SECONDS`, until this is cancelled."""
-    while checks:
+    if not checks:
+        return
+    while True:
         await asyncio.sleep(CHECK_SECONDS)
         for check in checks:
             check()

@@ -74,7 +74,8 @@ class Token:
         is_missing = stamp is None
         if is_missing or stamp != self._loaded_stamp or self._reported_problem is not None:
             problem = self._reload(stamp)
-            if problem and problem != self._reported_problem:
+            is_new = problem != self._reported_problem
+            if problem and is_new:
                 self._reported_problem = problem
                 self.emit_event("token.refused", f"{problem}; until then the old token stays valid", "warning")
 

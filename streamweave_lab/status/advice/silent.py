@@ -91,9 +91,12 @@ def _others_go_on(status: Status, source: NodeStatus, split: str | None) -> bool
 
 def _is_ahead(other: NodeStatus, silent: NodeStatus) -> bool:
     """Return whether a source is further in event time, and has sent items well after the other fell silent."""
-    has_items = other.state == "blocked"  # it waits for room, as before a join
-    has_sent = other.quiet_seconds is not None and other.quiet_seconds <= (silent.quiet_seconds or 0.0) / 2
-    return (has_items or has_sent) and frontier_of(other) > frontier_of(silent)
+    if frontier_of(other) <= frontier_of(silent):
+        return False
+    if other.state == "blocked":  # it has items, and waits for room, as before a join
+        return True
+    half_the_silence = (silent.quiet_seconds or 0.0) / 2
+    return other.quiet_seconds is not None and other.quiet_seconds <= half_the_silence
 
 
 class Standing:

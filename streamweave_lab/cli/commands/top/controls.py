@@ -68,7 +68,8 @@ class Controls:
             "r": partial(self._request, "plan", "reading the configuration", self._ask_to_reload),
             "c": partial(self._request, "checkpoint", "saving a checkpoint"),
         }
-        if key in actions and self._run.status().state not in ENDED:  # else the last line says how it ended
+        has_ended = self._run.status().state in ENDED  # then the last line says how, and only quitting is left
+        if key in actions and not has_ended:
             actions[key]()
         return key not in _QUIT_KEYS
 

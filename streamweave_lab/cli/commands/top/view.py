@@ -85,8 +85,10 @@ def frame(rated: RatedStatus, width: int, height: int = UNLIMITED, footer: Text 
     if event_lines > 1:
         body += [Text(), events_table(status.events, event_lines, whole=height == UNLIMITED)]
     if footer is not None:
-        table_lines = sum(1 + lines for lines in (lag_lines, shard_lines, edge_lines, event_lines) if lines > 1)
-        body += [Text()] * (height - len(head) - node_lines - table_lines - 1)  # push the footer to the last line
+        drawn = [lines for lines in (lag_lines, shard_lines, edge_lines, event_lines) if lines > 1]
+        table_lines = node_lines + sum(drawn) + len(drawn)  # a blank line is before each of these
+        used_lines = len(head) + table_lines + len(foot)
+        body += [Text()] * (height - used_lines)  # push the footer to the last line
     return Group(*head, *body, *foot)
 
 
