@@ -339,7 +339,10 @@ class Changes:
         origin = f" with the values of version {version.restores}" if version.restores else ""
         details = "; ".join([*map(str, version.changes), *version.notes]) or "nothing changed"
         level = "warning" if proposal.undoes_harm else "info"
-        self._target.tell(event, f"version {reloads.version} active{since}{origin}: {details}", level, subject=details)
+        # The subject marks the change in a chart, which has little room.
+        shortened = [replace(change, field=change.field.removeprefix("tune.")) for change in version.changes]
+        subject = "; ".join([*map(str, shortened), *version.notes]) or details
+        self._target.tell(event, f"version {reloads.version} active{since}{origin}: {details}", level, subject=subject)
 
     def _record_unchanged(self, new: Config, notes: tuple[str, ...]) -> Reloaded:
         """Record that the values are the same, even if they come from other places. No node needs to be told."""
