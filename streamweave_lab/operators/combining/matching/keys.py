@@ -10,7 +10,7 @@ comparing these, it warns of inputs that can never match, such as 7 and "7".
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date, datetime
 from itertools import combinations, product
 from types import NoneType
@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 from streamweave_lab.graph.fields.picking import expression_of, names_of
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.values.equality import join_key
-from streamweave_lab.graph.values.kinds import INSTANT, kind_of_value, never_equal
+from streamweave_lab.graph.values.kinds import INSTANT, TEXT, kind_of_value, never_equal
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.showing import show
@@ -96,6 +96,8 @@ class JoinKeys:
             port for port, argument in arguments.items() if expression_of(argument.read) is not None
         }
         """The inputs whose key is a field name or an expression, and not a user's function."""
+        self._names = {port: names_of(argument.read) or () for port, argument in arguments.items()}
+        """For each input: the fields of which its key consists; none if the key is calculated."""
         self._warned: set[str] = set()
 
     def of(self, port: str, item: Any) -> Any:
@@ -155,7 +157,7 @@ class JoinKeys:
     def _check_kinds(self, first: str, second: str) -> None:
         """Warn if an example key of the input `first` can never match one of the input `second`."""
         for one, other in product(self._examples[first].values(), self._examples[second].values()):
-            if not self.mismatch and (why := _why_never_equal(one, other)):
+            if not self.mismatch and (why := _why_never_equal(one, other, self._names[first], self._names[second])):
                 # Their values stay out of the message, because the graph may redact them.
                 self.mismatch = f"{self._describe_key(first)} cannot match {self._describe_key(second)}, because {why}"
                 self._warn("data.keys_never_match", f"{self._node.name}: {self.mismatch}")
@@ -173,8 +175,8 @@ class JoinKeys:
             self._warn("data.none_keys_match", message)
 
     def _describe_key(self, port: str) -> str:
-        names = names_of(self._arguments[port].read) or ()
-        key = f"the key {', '.join(show(name, 40) for name in names)}" if names else "the key"
+        names = ", ".join(show(name, 40) for name in self._names[port])
+        key = f"the key {names}" if names else "the key"
         return f"{key} of {self._node.name}.{port}"
 
     def _warn(self, event: str, message: str) -> None:
@@ -183,8 +185,8 @@ class JoinKeys:
             self._node.tell(event, message, "warning")
 
 
-def _why_never_equal(one: Any, other: Any) -> str | None:
-    """Return why two keys can never match, and the remedy; None if they can."""
+def _why_never_equal(one: Any, other: Any, names: Sequence[str], other_names: Sequence[str]) -> str | None:
+    """Return why two keys, of the fields with these names, can never match, and the remedy; None if they can."""
     kinds = [*map(kind_of_value, _leaves(one))]
     other_kinds = [*map(kind_of_value, _leaves(other))]
     is_other_form = len(kinds) != len(other_kinds) or isinstance(one, tuple) != isinstance(other, tuple)
@@ -195,7 +197,13 @@ def _why_never_equal(one: Any, other: Any) -> str | None:
     differing = (pair for pair in zip(_leaves(one), _leaves(other), strict=False) if never_equal(*pair))
     if INSTANT in map(kind_of_value, next(differing, ())):  # a time with a zone
         return f"{why}; give both times a zone, for example in a key function, or compare them with .cast(date)"
-    return f'{why}; give both one type, with types= of a file or with a key such as sw.col("id").cast(int)'
+    # Text is the type that every value can take, and it keeps the zeros of a code such as "01067".
+    fields = [*zip(names, kinds, other_kinds, strict=False), *zip(other_names, other_kinds, kinds, strict=False)]
+    for name, kind, partner_kind in fields:
+        if partner_kind == TEXT and kind not in (TEXT, None):
+            as_text = f"types={{{name!r}: str}} of a file or with the key sw.col({name!r}).cast(str)"
+            return f"{why}; give both one type, such as text with {as_text}"
+    return f"{why}; give both one type, with types= of a file or in the key"
 
 
 def _leaves(key: Any) -> Iterator[Any]:

@@ -6,6 +6,7 @@ from datetime import UTC, date, datetime
 from decimal import Decimal
 from math import nan
 from operator import itemgetter
+from pathlib import Path
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -118,7 +119,7 @@ def test_the_saved_rows_of_an_enrich_match_by_value_and_still_expire(monkeypatch
 @pytest.mark.parametrize(
     ("key", "one", "other", "said"),
     [
-        ("k", 7, "7", "a number never equals text; give both one type, with types= of a file or with a key such as sw"),
+        ("k", 7, "7", "a number never equals text; give both one type, such as text with types={'k': str}"),
         (["day", "k"], "7", 7.0, "text never equals a number"),
         ("k", datetime(2024, 3, 1, 1), datetime(2024, 3, 1, 1, tzinfo=UTC), "give both times a zone"),
         ("k", (7,), 7, "they have different parts"),
@@ -136,8 +137,24 @@ def test_the_warning_quotes_no_key_and_its_remedy_works() -> None:
     with pytest.warns(RuntimeWarning, match="'id' of join.left cannot match the key 'order' of join.right") as caught:
         graph_of(join_of("interval", "id", "order"), left, right).run_to_end()
     assert ["4711" in str(each.message) for each in caught] == [False]
-    run = graph_of(join_of("interval", "id", sw.col("order").cast(int)), left, right).run_to_end()
+    assert "sw.col('id').cast(str)" in str(caught[0].message)
+    run = graph_of(join_of("interval", sw.col("id").cast(str), "order"), left, right).run_to_end()
     assert run["out"].items == [(*left, *right)]
+
+
+def test_the_warning_names_the_type_that_lets_zip_codes_of_two_files_match(tmp_path: Path) -> None:
+    (tmp_path / "a.csv").write_text("at,zip\n1,01067\n2,80331\n")
+    (tmp_path / "b.csv").write_text("at,zip\n2,80331\n")
+
+    def joined(**options: Any) -> list[Any]:
+        a, b = (sw.connectors.CSV(name, tmp_path / f"{name}.csv", time="at", **options) for name in "ab")
+        join = sw.IntervalJoin("join", on="zip", within=(9, 9), flat=True)
+        run = sw.Graph("zips", a >> join.left, b >> join.right, join >> sw.Collect("out")).run_to_end()
+        return [row["zip"] for row in run["out"].items]
+
+    with pytest.warns(RuntimeWarning, match="types={'zip': str}"):
+        joined(types="guess")
+    assert joined(types={"zip": str}) == ["80331"]
 
 
 def test_an_enrich_that_fails_for_such_keys_says_why() -> None:
