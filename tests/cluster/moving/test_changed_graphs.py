@@ -11,9 +11,9 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors, operators
-from streamweave_lab.cluster.moving import UnsettledError, dropped_items, move_state
+from streamweave_lab.cluster.moving import UnsettledError, dropped_items, layout_of, move_state
 from streamweave_lab.cluster.moving.next_edges import next_edges
-from streamweave_lab.cluster.plan.spread import plan_spread
+from streamweave_lab.cluster.plan.spread import _Planner, plan_spread
 from streamweave_lab.errors import StateError
 from streamweave_lab.status.progress import progress_of
 from tests.cluster.moving.stages import Journey, Stage, is_settled
@@ -298,3 +298,22 @@ def test_state_is_migrated_before_it_is_divided_and_a_migration_that_fails_is_na
         journey.go(graph, Stage(3))
     node.more = 1
     assert journey.go(graph, Stage(3), Stage(None))["all"].items == [-1, -0.5]
+
+
+class Clean(sw.Filter[int]):
+    """Up to 0.3.0, even such a subclass was followed by an edge between shards."""
+
+
+@pytest.mark.parametrize("shards", [3, None])
+def test_unread_items_go_on_if_a_newer_release_keeps_their_edge_within_the_shards(
+    shards: int | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def graph(step: Any) -> sw.Graph:
+        return sums(sw.Throttle("paced", 999, 1, key=by_rest), Clean("clean", bool), step=step)
+
+    with monkeypatch.context() as as_before:
+        as_before.setattr(_Planner, "_inherit_dividing_key", lambda *_: None)
+        journey = poisoned(graph(add))
+    assert "clean.out -> sum.in" in (journey.saved.layout or ())
+    assert "clean.out -> sum.in" not in layout_of(plan_spread(graph(mended), 3))
+    assert items(journey.go(graph(mended), Stage(shards))) == items(graph(mended).run_to_end())
