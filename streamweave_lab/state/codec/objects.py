@@ -434,8 +434,8 @@ KINDS_OF_FORMAT_2 = frozenset({"struct", *_LIBRARIES})
 # --- Values that cannot be stored ---
 
 REMEDY = (
-    "return plain data from snapshot() (numbers, str, bytes, list, tuple, dict, set, dates, dataclasses, named tuples)"
-    ", or set pickled_state = True on that node"
+    "make it a dataclass, or use other plain data (numbers, str, bytes, list, tuple, dict, set, dates, named tuples); "
+    "a node of your own can also return such data from snapshot(), or set pickled_state = True in its class"
 )
 
 

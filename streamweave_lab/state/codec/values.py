@@ -155,7 +155,7 @@ def _storable_zone(value: dt.datetime | dt.time) -> Any:
 def _write_defaultdict(writer: Writer, value: defaultdict[Any, Any]) -> Ext:
     factory = getattr(value.default_factory, "__name__", "")
     if factory not in FACTORIES or FACTORIES[factory] is not value.default_factory:
-        why = f"a defaultdict of {show(value.default_factory)} cannot be stored; return a dict from snapshot()"
+        why = f"a defaultdict of {show(value.default_factory)} cannot be stored; use a plain dict"
         raise NotStorableError(value, why)
     return writer.ext(Code.DEFAULTDICT, factory, dict(value))
 
