@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any, cast
+from typing import Any, NoReturn, cast
 
 from streamweave_lab.cluster.coordinator.flow_limits import credits_by_edge
 from streamweave_lab.cluster.coordinator.split_progress import reaches_of
@@ -23,7 +23,10 @@ from streamweave_lab.cluster.plan.hot_keys import hot_shards, summaries_of
 from streamweave_lab.cluster.plan.shard_graph import graph_of_shard
 from streamweave_lab.cluster.plan.spread import SpreadPlan, plan_spread
 from streamweave_lab.cluster.shard.writer import ShardWriter
+from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
+from streamweave_lab.durations import Duration
+from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.engine.core.interfaces import Timer
 from streamweave_lab.engine.core.snapshots.first_values import renew_for_shards
 from streamweave_lab.engine.event_loop import Scheduler, scheduler_of
@@ -31,18 +34,16 @@ from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.readings.read_losses import warn_if_unwatched
+from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.engine.starting.calling_thread import run_here
 from streamweave_lab.engine.starting.run_to_end import raise_failure
 from streamweave_lab.engine.starting.start import open_shard
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
+from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.values.tabular import from_run
-from streamweave_lab.status.counters import sum_counts
 from streamweave_lab.status.diagnosis.trouble import trouble_of
-from streamweave_lab.status.document import Status
-from streamweave_lab.status.explain import Explained, explain
-from streamweave_lab.status.lateness.advice import lateness_in
-from streamweave_lab.status.lateness.answer import Lateness
+from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.shards.combined import combine
 
 _BATCH = 256
@@ -53,11 +54,13 @@ _EARLY_COMMIT_SECONDS = 0.1
 _CREDIT_INTERVAL_SECONDS = 0.25
 
 
-class ShardedRun:
+class ShardedRun(AnyRun):
     """A finished run on several shards. `run["name"]` is a node with what it has gathered on all of them."""
 
     failure = None
     """Always None, because `run_to_end` raises a failure."""
+    settled = True
+    """Always True, because the run has ended."""
 
     _has_warned = False
     """Set once `run_to_end` has warned of the run's troubles, so that tables and charts do not warn again."""
@@ -78,26 +81,22 @@ class ShardedRun:
             raise KeyError(f"run {self.name!r} has no node {name!r}; it has {', '.join(self.spread.places)}")
         nodes = [self.shards[shard][name] for shard in sorted(self.spread.places[name])]
         whole = nodes[0].gathered(nodes) if len(nodes) > 1 else nodes[0]
-        secrets = next(iter(self.shards.values())).execution.secrets
         # This ties the node's tables and charts, if it has any, to this run.
-        return from_run(whole, self, secrets, lambda: trouble_of(self), copied=len(nodes) > 1, parts=nodes)
+        return from_run(
+            whole, self, self._first.execution.secrets, lambda: trouble_of(self), copied=len(nodes) > 1, parts=nodes
+        )
 
     def _ipython_key_completions_(self) -> list[str]:
         return list(self.spread.places)
-
-    @property
-    def settled(self) -> bool:
-        """True, because the run has ended."""
-        return True
 
     def on_end(self, callback: Callable[[], object]) -> None:
         """Call `callback` now, because the run has ended."""
         callback()
 
     @property
-    def dropped(self) -> dict[str, int]:
-        """Items that the end of the run dropped, by edge and node."""
-        return sum_counts(run.dropped for run in self.shards.values())
+    def _first(self) -> LocalRun:
+        """The shard that answers for what all have in common, such as the configuration."""
+        return next(iter(self.shards.values()))
 
     def status(self) -> Status:
         """Return the sums over all shards."""
@@ -106,13 +105,20 @@ class ShardedRun:
         keys = {shard: summaries_of(run) for shard, run in self.shards.items()}
         return sums.model_copy(update={"hot_shards": hot_shards(self.spread, statuses, keys)})
 
-    def explain(self) -> Explained:
-        """Explain the frontier and the bottleneck, as of the end."""
-        return explain(self.status())
+    @property
+    def history(self) -> History:
+        """The configuration versions: the one with which the run began. `await run.history()` returns the same."""
+        return self._first.history
 
-    def lateness(self, node: str | None = None) -> Lateness:
-        """Return how late items came, a few of them, and which `lag` would keep them."""
-        return lateness_in(self.status(), node)
+    async def tune(
+        self, /, node: str | Mapping[str, Mapping[str, Any]], *, verify: Duration = 0.0, **arguments: Any
+    ) -> Reloaded:
+        """Refuse the change, as any run does that has ended."""
+        return await self._first.tune(node, verify=verify, **arguments)
+
+    async def savepoint(self, name: str) -> NoReturn:
+        """Raises: IllegalMoveError, because the run has ended."""
+        raise IllegalMoveError(self.name, "savepoint", "stopped")
 
 
 def run_shards_to_end(graph: Graph, config: Config | None, shards: int) -> ShardedRun:
@@ -179,6 +185,8 @@ class VirtualShards:
         self._is_stopped = False
         self._credits: dict[str, Credit] = {}
         """By edge between shards: how many items each sender may have in flight."""
+        self._told: set[str] = set()
+        """The messages of the events that any shard has had."""
         self.log.announce = self._wake_all_shards
 
     async def run(self) -> ShardedRun:
@@ -241,7 +249,7 @@ class VirtualShards:
             writer,
             partial(self._last_commit, shard),
             gate=gate,
-            observer=partial(warn_if_unwatched, self.plan.graph.name),
+            observer=self._warn_once,
             host=host,
             batch_size=None if self._adapts else _BATCH,
         )
@@ -250,6 +258,12 @@ class VirtualShards:
         run.on_end(partial(self._on_shard_ended, shard, run))
         committing = loop.create_task(self._commit_regularly(shard, run, host, outgoing))
         run.on_end(committing.cancel)
+
+    def _warn_once(self, event: EventStatus) -> None:
+        """Turn an event into a warning if it matters, unless a shard has said the same before."""
+        if event.message not in self._told:
+            self._told.add(event.message)
+            warn_if_unwatched(self.plan.graph.name, event)
 
     async def _update_credits(self) -> None:
         """Tell the shards how many items they may have in flight, as a coordinator does."""

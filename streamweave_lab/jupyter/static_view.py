@@ -17,6 +17,7 @@ from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, Tone, draw_html_image
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.advice import advice_in
+from streamweave_lab.status.diagnosis.conditions import sentences_on
 from streamweave_lab.status.document import NodeStatus, Status, item_count, shards_text
 from streamweave_lab.status.ending import ENDED, KILLED, Ending, ending
 from streamweave_lab.status.findings import EDITED, edit_findings, findings, guarantee_findings, marks, server_findings
@@ -55,8 +56,7 @@ def picture(status: Status) -> str:
     # Such as the bottleneck, and whether each server is reachable.
     sentences = [*findings(status), *(sentence for sentence, _ in server_findings(status))]
     sentences += [f"Advice: {advice.sentence}" for advice in advice_in(status)]
-    findings_html = "".join(f"<div>{escape(sentence)}</div>" for sentence in sentences)
-    title = f"<strong>{escape(status.graph)}</strong> {escape(text)}{findings_html}"
+    title = f"<strong>{escape(status.graph)}</strong> {escape(text)}{_lines(sentences)}"
     return _view(status, title, calm_drawing(status), numbers=True)
 
 
@@ -66,12 +66,16 @@ def _view(status: Status, title: str, image: str, *, numbers: bool) -> str:
     if status.shards:
         parts.insert(1, f'<div style="{_QUIET}">{shards_text(status, states=numbers)}</div>')
     parts += [f'<div style="{_QUIET}">Guarantee of {escape(text)}</div>' for text in guarantee_findings(status)]
-    parts += [f"<div>{escape(text)}</div>" for text in dict.fromkeys(edit_findings(status).values())]
+    parts.append(_lines(dict.fromkeys(edit_findings(status).values())))
     if tuned := _tuned_text(status):
         parts.append(f"<div>Tuned: {escape(tuned)}</div>")
     if numbers:
         parts.append(f'<div style="{_TABLES}">{_ports_table(status)}{_edges_table(status)}</div>')
     return f'<div style="{_BOX}">{"".join(parts)}</div>'
+
+
+def _lines(sentences: Iterable[str]) -> str:
+    return "".join(f"<div>{escape(sentence)}</div>" for sentence in sentences)
 
 
 def _tuned_text(status: Status) -> str:
@@ -134,7 +138,7 @@ def _title(status: Status, end: Ending | None) -> str:
     are_losses_known = all(event.event != KILLED for event in status.events)  # a killed run has not counted its losses
     no_losses = ", nothing dropped" if are_losses_known and not status.losses else ""
     text = f"{end.word}{no_losses}" + (f". {end.sentence}" if end.sentence else "")
-    return f"{name} {_SIGNS[end.tone]} {escape(text)}"
+    return f"{name} {_SIGNS[end.tone]} {escape(text)}{_lines(sentences_on(status, 'disorder'))}"
 
 
 def _ports_table(status: Status) -> str:

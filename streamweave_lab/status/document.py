@@ -235,7 +235,7 @@ class NodeStatus(_Document):
     supervision: str | None = None
     """Its policy in the graph's `supervise`, such as "restart"; None if its failure fails the run."""
     traits: tuple[str, ...] = ()
-    """What it declares about itself: "filters", "makes windows", "replays" or "holds by clock"."""
+    """What it declares about itself: "filters", "makes windows", "replays", "has timers" or "holds by clock"."""
 
     @property
     def is_away(self) -> bool:

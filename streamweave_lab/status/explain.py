@@ -116,7 +116,7 @@ def explain(status: Status) -> Explained:
         *_explain_advice(offers, "late"),
         *(
             Explanation("trouble", each.text, {"cause": each.cause} | each.facts)
-            for each in conditions_of(status, "node", "shards")
+            for each in conditions_of(status, "node", "shards", "disorder")
         ),
         *_explain_checkpoint(status),
         *explain_edited(status),
@@ -222,9 +222,10 @@ def _explain_ready(status: Status) -> Iterator[Explanation]:
         text = f"{status.graph} is ready: it is running, its event loop answers, and items can move"
         yield Explanation("ready", text, {"cause": "none", "state": status.state})
         return
-    for reason in conditions_of(status, "ready"):
-        if reason.cause != "pause":  # `_explain_pause` answers that
-            yield _explain_reason(status, reason)
+    reasons = [each for each in conditions_of(status, "ready") if each.cause != "pause"]  # see `_explain_pause`
+    answers = [_explain_reason(status, reason) for reason in reasons]
+    # Each shard has its own reasons, but some answers are about the whole run, such as that it has stopped.
+    yield from {each.sentence: each for each in answers}.values()
     if not status.reasons:
         yield Explanation("ready", "it does not say why", {"cause": "other"})
 

@@ -25,8 +25,8 @@ _RESERVE = 1.5
 
 
 def findings(status: Status) -> list[str]:
-    """Return a sentence each for the bottleneck, a standstill, a barrier that waits and each lag, if there are any."""
-    return sentences_on(status, "bottleneck", "standstill", "waiting", "lag")
+    """Return a sentence for any bottleneck, standstill, barrier that waits, lag, and node with items out of order."""
+    return sentences_on(status, "bottleneck", "standstill", "waiting", "lag", "disorder")
 
 
 def server_findings(status: Status) -> list[tuple[str, bool]]:
@@ -58,7 +58,7 @@ def edit_findings(status: Status) -> dict[str, str]:
 
 
 def marks(status: Status) -> dict[str, str]:
-    """Return the nodes that `findings` are about, each with the words that mark it, such as "bottleneck"."""
+    """Return the nodes that hold the run up, each with the words that mark it, such as "bottleneck"."""
     found = {
         each.facts["node"]: f"needs {duration(each.facts['seconds'])}" for each in conditions_of(status, "waiting")
     }
@@ -71,10 +71,8 @@ def marks(status: Status) -> dict[str, str]:
 
 def change_of(event: EventStatus) -> str | None:
     """Return what an event has changed in the configuration, for a mark in a chart; None for other events."""
-    if event.event not in ("config.applied", "config.rolled_back"):
-        return None
-    details = (event.subject or "").removeprefix("tune.").replace("; tune.", "; ")  # a mark has little room
-    return details if event.event == "config.applied" else f"rollback, {details}"
+    changes = event.subject or ""
+    return {"config.applied": changes, "config.rolled_back": f"rollback, {changes}"}.get(event.event)
 
 
 def slots_text(node: NodeStatus) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import signal
 import subprocess
 import sys
@@ -9,6 +10,7 @@ import threading
 from dataclasses import dataclass, field
 from decimal import Decimal
 from enum import Enum
+from pathlib import Path
 from typing import Any
 
 import cloudpickle
@@ -19,7 +21,8 @@ from hypothesis import strategies as st
 import streamweave_lab as sw
 from streamweave_lab.cluster.plan.keys import group_of, siphash
 from streamweave_lab.cluster.virtual import run_shards_to_end
-from streamweave_lab.errors import RunFailedError
+from streamweave_lab.engine.any_run import SharedMembers
+from streamweave_lab.errors import IllegalMoveError, RunFailedError
 from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.testing.random_nodes import Version
 from streamweave_lab.testing.strategies import Sketch, sketches
@@ -221,3 +224,45 @@ def test_a_group_restarts_its_nodes_on_the_shard_where_one_failed() -> None:
     path = sw.Replay("n", range(10)) >> sw.Map("before", int) >> by_key("all") >> sw.Map("after", lambda n: 1 / (n % 5))
     graph = sw.Graph("group", path >> sw.Count("c"), supervise={"before": group, "after": group})
     assert graph.run_to_end(shards=7)["c"].count == 8
+
+
+def counted() -> sw.Graph:
+    return sw.Graph("g", sw.Replay("r", range(8)) >> sw.Reduce("n", sw.count(), key=int) >> sw.Collect("out"))
+
+
+def test_shards_say_once_that_the_run_has_stopped() -> None:
+    assert [each.sentence for each in counted().run_to_end(shards=4).explain().of("ready")] == ["the run has stopped"]
+
+
+def test_the_result_of_shards_has_the_members_that_every_run_has(tmp_path: Path) -> None:
+    run, on_one_loop = counted().run_to_end(shards=2), counted().run_to_end()
+    assert [name for name in dir(SharedMembers) if not hasattr(run, name) and not name.startswith("_")] == []
+    assert str(run.history) == str(asyncio.run(run.history())) == str(on_one_loop.history)
+    assert run.events[0].cause == "finished"
+    assert run.report(tmp_path / "run.html").exists()
+    assert not asyncio.run(run.tune("r", every=1)).applied
+    with pytest.raises(IllegalMoveError):
+        asyncio.run(run.savepoint("late"))
+
+
+class Seen:
+    n = 0
+
+
+@dataclass
+class SeenAsData:
+    n: int = 0
+
+
+def test_a_value_of_reduce_that_shards_cannot_store_gets_a_remedy_that_works() -> None:
+    def one_more(seen: Any, _item: int) -> Any:
+        seen.n += 1
+        return seen
+
+    def graph(initial: object) -> sw.Graph:
+        reduce = sw.Reduce("seen", one_more, initial=initial, key=lambda number: number % 2)
+        return sw.Graph("g", sw.Replay("r", range(4)) >> reduce >> sw.Collect("out"))
+
+    with pytest.raises(RunFailedError, match="Seen cannot be stored; make it a dataclass"):
+        graph(Seen()).run_to_end(shards=2)
+    assert sorted(each.n for each in graph(SeenAsData()).run_to_end(shards=2)["out"].items) == [1, 1, 2, 2]

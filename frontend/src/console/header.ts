@@ -22,6 +22,7 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
   const facts = h("p", { class: "sw-facts" }, doing, rest);
   const reasons = h("p", { class: "sw-reasons", tabindex: 0, role: "status", "aria-live": "polite" });
   const waits = h("p", { class: "sw-waiting", hidden: true }); // not announced, because it changes with every frame
+  const unordered = h("p", { class: "sw-disorder", "data-tone": "warning", tabindex: 0, hidden: true }); // likewise
   const past = h("span", { class: "sw-past", hidden: true });
   const element = h(
     "div",
@@ -38,6 +39,7 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
     facts,
     reasons,
     waits,
+    unordered,
   );
   const update = () => {
     const { tone, word } = healthOf(store);
@@ -48,7 +50,7 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
     setText(rest, factsOf(store));
     setVisible(past, store.moment !== null);
     if (store.moment !== null && store.last) setText(past, `as at ${store.timeText(store.last.clock)}`);
-    const { waiting } = store.summary;
+    const { waiting, disorder = [] } = store.summary;
     const shown = reasonsText(store);
     setText(reasons, sentence(shown, store.topology.nodes));
     setAttribute(reasons, "data-tone", needsWarning(store) ? "warning" : tone);
@@ -56,6 +58,8 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
     setText(waits, waiting ? `${capital(waiting.text)}.` : "");
     setAttribute(waits, "data-tone", waiting?.drops ? "short" : "warning");
     setVisible(waits, Boolean(waiting) && !isUnknown(store));
+    setText(unordered, disorder.join(" · "));
+    setVisible(unordered, disorder.length > 0);
   };
   return { element, update };
 }

@@ -73,6 +73,8 @@ export interface Summary {
   columns?: Record<string, string>;
   /** The counters that only some nodes have, where they are not 0. */
   counts?: { node: string; field: string; count: number; text: string }[];
+  /** A sentence for each node with timers that has taken items out of order. */
+  disorder?: string[];
   /** By node: which of its code was defined again since the start, and the remedy. */
   edited?: Record<string, string>;
   started?: number | null;

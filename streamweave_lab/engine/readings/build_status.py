@@ -23,7 +23,7 @@ from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.diagnosis import Diagnosis, Estimates, diagnose
 from streamweave_lab.engine.readings.read_in_flight import workloads
 from streamweave_lab.engine.readings.read_losses import read_losses
-from streamweave_lab.engine.readings.read_nodes import NodeReader, declared_counts, read_edges
+from streamweave_lab.engine.readings.read_nodes import NodeReader, declared_counts, declared_traits, read_edges
 from streamweave_lab.engine.readings.read_splits import read_splits
 from streamweave_lab.engine.readings.readiness import why_not_ready
 from streamweave_lab.engine.readings.summary import Summary
@@ -134,6 +134,7 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> _FirstStep:
         servers=run.outside.servers(run),
         deliveries=run.outside.deliveries(run),
         counts={runner.node.name: declared_counts(runner) for runner in core.runners},
+        traits={runner.node.name: declared_traits(runner.facts) for runner in core.runners},
     )
     return _FirstStep(summary, diagnosis, now, has_ended)
 

@@ -181,7 +181,7 @@ class NodeReader:
             still_seconds=still_seconds,
             stands_for=stands_for,
             supervision=_policy(runner, run),
-            traits=_traits(runner.facts),
+            traits=summary.traits[node.name],
         )
 
     def _state(self, runner: NodeRunner) -> NodeState:
@@ -211,7 +211,8 @@ def _items_held(runner: NodeRunner) -> int:
         return read_count(runner.node, "holds") or 0
 
 
-def _traits(facts: Facts) -> tuple[str, ...]:
+def declared_traits(facts: Facts) -> tuple[str, ...]:
+    """Return the words for `NodeStatus.traits`."""
     return (*facts.traits, "holds by clock") if facts.waits_for == "clock" else facts.traits
 
 

@@ -35,6 +35,8 @@ class Summary(NamedTuple):
     """The delivery guarantee of a source or sink, such as "at least once"."""
     counts: Mapping[str, Mapping[str, int | None]]
     """Of every node: the `DECLARED` counters, by their fields."""
+    traits: Mapping[str, tuple[str, ...]]
+    """Of every node: what it declares about itself, such as "has timers"."""
 
 
 def summary_of(status: Status) -> Summary:
@@ -47,4 +49,5 @@ def summary_of(status: Status) -> Summary:
         servers={node.name: node.server for node in status.nodes if node.server},
         deliveries={node.name: node.delivery for node in status.nodes if node.delivery},
         counts={node.name: {each.field: getattr(node, each.field) for each in DECLARED} for node in status.nodes},
+        traits={node.name: node.traits for node in status.nodes},
     )

@@ -138,7 +138,12 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
             self._advance_every(self.every, self.hold)
 
     def __streamweave_facts__(self) -> Facts:
-        return Facts(lineage="key", waits_for="frontier", counters={"out_of_order": lambda: self._out_of_order})
+        return Facts(
+            lineage="key",
+            waits_for="frontier",
+            counters={"out_of_order": lambda: self._out_of_order},
+            traits=("has timers",) if users_hook(self, ("on_timer",)) else (),
+        )
 
     # Hooks that a subclass may define
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Literal
 
+from streamweave_lab.showing import how_many
 from streamweave_lab.status.condition import Condition, reasons_of
 from streamweave_lab.status.diagnosis.causes import trouble_of
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
@@ -16,12 +17,14 @@ from streamweave_lab.status.document import Status
 from streamweave_lab.status.lag import falls_behind, is_behind, lag_sentence
 from streamweave_lab.status.shards.problems import hot_shard_warnings, lost_quorum, shard_troubles
 
-Topic = Literal["ready", "node", "checkpoint", "quorum", "shards", "hot", "waiting", "bottleneck", "standstill", "lag"]
+Topic = Literal[
+    "ready", "node", "checkpoint", "quorum", "shards", "hot", "waiting", "bottleneck", "standstill", "lag", "disorder"
+]
 
 
 def conditions_of(status: Status, *topics: Topic) -> list[Condition]:
-    """Return the conditions on these topics, in their order. Without topics, return all."""
-    return [each for topic in topics or _RULES for each in _RULES[topic](status)]
+    """Return the conditions on these topics, in their order."""
+    return [each for topic in topics for each in _RULES[topic](status)]
 
 
 def sentences_on(status: Status, *topics: Topic) -> list[str]:
@@ -60,6 +63,16 @@ def _lags(status: Status) -> Iterator[Condition]:
         yield Condition("growing lag" if falls_behind(node) else "lag", lag_sentence(node), {"node": node.name})
 
 
+def disorder_at(node: str, items: int | None, traits: tuple[str, ...]) -> Iterator[Condition]:
+    """Yield that a node has taken so many `items` out of order, if it has timers. Other logic may not go by time."""
+    if items and "has timers" in traits:
+        text = (
+            f"{node} has timers, and took {how_many(items, 'item')} out of time order; if the order matters, "
+            f"set in_order=True in its class, and give the source a lag= that covers the disorder"
+        )
+        yield Condition("items out of order", text, {"node": node, "items": items})
+
+
 _RULES: dict[Topic, Callable[[Status], Iterable[Condition]]] = {
     "ready": reasons_of,
     "node": lambda status: filter(None, map(trouble_of, status.nodes)),
@@ -71,4 +84,7 @@ _RULES: dict[Topic, Callable[[Status], Iterable[Condition]]] = {
     "bottleneck": _bottleneck,
     "standstill": _standstill,
     "lag": _lags,
+    "disorder": lambda status: (
+        each for node in status.nodes for each in disorder_at(node.name, node.out_of_order, node.traits)
+    ),
 }

@@ -101,7 +101,9 @@ def combine(
     state: RunState = next(
         (state for state in _STATES if any(status.state == state for status in statuses)), "starting"
     )
-    reasons = _reasons_of_shards(shards, state)
+    # A shard that is done before the others is no problem, and does not hold the frontier back.
+    unfinished = {shard: status for shard, status in shards.items() if status.state != "stopped"}
+    relevant = unfinished or shards
     node_parts: dict[str, list[NodeStatus]] = defaultdict(list)
     edge_parts: dict[tuple[str, str], list[EdgeStatus]] = defaultdict(list)
     for status in statuses:
@@ -126,11 +128,9 @@ def combine(
         # Items that are still queued were for nodes that needed no more input. Count them as received, as a run
         # without shards does.
         edges = tuple(each.model_copy(update={"queued": 0, "received": each.received + each.queued}) for each in edges)
-    # Shards that have stopped do not hold the frontier back, unless all have.
-    relevant = [status for status in statuses if status.state != "stopped" or state == "stopped"]
     # A shard that waits for a split (a file or partition) without any event time yet leaves the frontier unknown.
-    is_unknown = any(status.frontier is None and status.frontier_split is not None for status in relevant)
-    frontier = None if is_unknown else _min_known(status.frontier for status in relevant)
+    is_unknown = any(status.frontier is None and status.frontier_split is not None for status in relevant.values())
+    frontier = None if is_unknown else _min_known(status.frontier for status in relevant.values())
     newest = _max_known(node.newest for node in nodes)
     events = _events_of_graph(graph, (event for status in statuses for event in status.events))
     lag = None if frontier is None or newest is None else max(0.0, newest - frontier)
@@ -139,7 +139,7 @@ def combine(
     sums = Status(
         graph=graph.name,
         state=state,
-        **readiness(*reasons),
+        **readiness(*_reasons_of_shards(relevant)),
         host="virtual",
         taken_at=max((status.taken_at for status in statuses), default=0.0),
         started_at=_min_known(status.started_at for status in statuses),
@@ -169,13 +169,11 @@ def combine(
     return sums.model_copy(update={"ready": sums.ready and state == "running", "progress": progress_of(sums)})
 
 
-def _reasons_of_shards(shards: Mapping[int, Status], run_state: RunState) -> list[Condition]:
+def _reasons_of_shards(shards: Mapping[int, Status]) -> list[Condition]:
     """Return why the run is not ready: the reasons of its shards."""
     if not shards:
         return [reason("starting", "starting: no worker has answered yet")]
-    # A shard that is done before the others is no problem.
-    relevant = (shard for shard in shards if shards[shard].state != "stopped" or run_state == "stopped")
-    return [each.on_shard(shard) for shard in relevant for each in reasons_of(shards[shard])]
+    return [each.on_shard(shard) for shard, status in shards.items() for each in reasons_of(status)]
 
 
 def nodes_of_shard(status: Status, names: Container[str]) -> tuple[NodeStatus, ...]:
@@ -216,10 +214,16 @@ def _events_of_graph(graph: Graph, events: Iterable[EventStatus]) -> list[EventS
     for event in sorted(events, key=lambda event: -event.at):
         if event.event in _ABOUT_SHARDS or (event.node and event.node not in graph.nodes):
             continue
-        is_shared = event.event.startswith("run.") or event.event in LOSS_WARNINGS
-        key = (event.event, event.message) if is_shared else id(event)  # by `id`, no event equals another
+        key = (event.event, event.message) if _is_shared(event.event) else id(event)  # by `id`, none equals another
         unique.setdefault(key, event)
     return list(unique.values())
+
+
+def _is_shared(event: str) -> bool:
+    """Return whether events of this name say the same about the whole graph if their messages are equal."""
+    if event == "data.items_forgotten":  # each counts the items of one restart on one shard
+        return False
+    return event.startswith(("run.", "data.")) or event in LOSS_WARNINGS
 
 
 def _user_node_name(graph: Graph, name: str | None) -> str | None:

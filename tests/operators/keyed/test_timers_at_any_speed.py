@@ -15,6 +15,10 @@ import streamweave_lab as sw
 from streamweave_lab import connectors
 from streamweave_lab.cluster.exchange.blocks import carried_by
 from streamweave_lab.cluster.memory_log import MemoryLog
+from streamweave_lab.engine.readings.summary import summary_of
+from streamweave_lab.jupyter.frames import summary_message
+from streamweave_lab.jupyter.static_view import picture, static_view
+from streamweave_lab.status.findings import findings
 from streamweave_lab.testing import Drive, check_logic, run_interleaved
 from tests.cluster.moving.stages import Journey, Stage
 from tests.operators.keyed.one_at_a_time import (
@@ -326,6 +330,30 @@ def test_with_timers_disorder_warns_once_and_names_in_order():
     with pytest.warns(match="in_order=True"):
         assert levels(job(replay(rows)).run_to_end()) == ["warning"]
     assert levels(job(replay(rows, 9), kind=InOrder).run_to_end()) == []
+
+
+def twice_out_of_order(kind=Watchdog):
+    return job(replay([row(key, at, 1) for at in (5, 4, 3) for key in "abcdefgh"], 9), kind=kind)
+
+
+@pytest.mark.parametrize("options", [{}, {"shards": 4}])
+def test_disorder_at_a_node_with_timers_is_told_once_and_counted_in_every_view(options):
+    with pytest.warns(match="in_order=True") as caught:
+        run = twice_out_of_order().run_to_end(**options)
+    assert (len(caught), levels(run)) == (1, ["warning"])
+    [trouble] = run.explain().of("trouble")
+    assert trouble.facts == {"cause": "items out of order", "node": "dog", "items": 16}
+    assert "16 items" in trouble.sentence
+    assert "in_order=True" in trouble.sentence
+    status = run.status()
+    assert [view(status).count(trouble.sentence) for view in (static_view, picture)] == [1, 1]
+    assert summary_message(summary_of(status))["disorder"] == findings(status) == [trouble.sentence]
+
+
+@pytest.mark.parametrize("kind", [Totals, InOrder])
+def test_without_timers_or_with_in_order_no_view_speaks_of_disorder(kind):
+    run = twice_out_of_order(kind).run_to_end()
+    assert (run.explain().of("trouble"), summary_message(summary_of(run.status()))["disorder"]) == ((), [])
 
 
 def test_disorder_between_keys_is_not_counted_and_a_key_without_state_is_not_remembered():
