@@ -30,6 +30,8 @@ async def locate(row: Row) -> Row:
 class Watchdog(sw.KeyedStep):
     """Reports a sensor that has sent nothing for five minutes."""
 
+    in_order = True  # both plants send the same keys, so their merged rows are out of order
+
     def on_item(self, _: Row) -> None:
         self.cancel()
         self.at(self.time + 300)
@@ -64,12 +66,13 @@ def clicks() -> list[Any]:
 
 def sensors() -> list[Any]:
     """Keyed state with timers, for two plants."""
-    calibrate, table = sw.Map("calibrate", parse), Table("plant")
+    calibrate, watchdog, table = sw.Map("calibrate", parse), Watchdog("watchdog", key="key"), Table("plant")
     means = sw.Window("means", {"mean": sw.mean("amount")}, sw.Sliding("4min", every="2min"), key="key")
     return [
         Topic("boilers", time="at", lag=5) >> calibrate,
         Topic("pumps", time="at", lag=5) >> calibrate,
-        calibrate >> Watchdog("watchdog", key="key") >> table,
+        calibrate >> watchdog >> table,
+        watchdog.late >> sw.Count("stale"),
         calibrate >> means >> table,
     ]
 
