@@ -87,7 +87,15 @@ _PLAIN_MOMENTS = re.compile(r"(?:\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z
 """Any number of times such as 2026-03-01T17:05:30Z, each followed by a semicolon."""
 
 
-class AmbiguousError(ValueError):
+class OptionError(ValueError):
+    """A text cannot be read, and the message names the option that decides it."""
+
+
+class DateFormatError(OptionError):
+    """A text is no date in the given format, or in a known one."""
+
+
+class AmbiguousError(OptionError):
     """A text may be two different numbers or dates."""
 
 
@@ -123,9 +131,10 @@ def plain_number(text: str, decimal: str | None, *, prefer_point: bool) -> str:
     readings = {plain for mark in decimal or ".," if (plain := _to_python_number(text, mark))}
     if len(readings) == 1:
         return readings.pop()
+    if not readings and is_number(text):
+        raise OptionError(f"is not a number with decimal={decimal!r}, which was given or which other values prove")
     if not readings:
-        other = f" with decimal={decimal!r}, which was given or which other values prove" if is_number(text) else ""
-        raise ValueError(f"is not a number{other}")
+        raise ValueError("is not a number")
     if prefer_point and "." in text and (plain := _to_python_number(text, ".")):
         return plain
     raise AmbiguousError(f"may be {' or '.join(sorted(readings))}; give decimal='.' or decimal=','")
@@ -240,7 +249,7 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
         except ValueError:
             pass
     if date_format:
-        raise ValueError(f"does not fit date_format={date_format!r}")
+        raise DateFormatError(f"does not fit date_format={date_format!r}")
     readings = set()
     if (match := _DATE.fullmatch(text)) and is_date(text):
         for order in _year_month_day(match, day_first):
@@ -257,7 +266,7 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
         return readings.pop()
     if readings:
         raise AmbiguousError("may begin with the day or with the month; give date_format=, such as '%d/%m/%Y'")
-    raise ValueError("is not a date in a known form; give date_format=, such as '%d/%m/%Y'")
+    raise DateFormatError("is not a date in a known form; give date_format=, such as '%d/%m/%Y'")
 
 
 def _year_month_day(match: re.Match[str], day_first: bool | None) -> list[tuple[int, int, int]]:

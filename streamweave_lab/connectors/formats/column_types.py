@@ -220,7 +220,7 @@ class RowTypes:
         texts = {cell.strip() for cell in set(cells)} - absent
         use = uses.of(name)
         kind = guess_kind(texts, self._spelling, use)
-        may_be_labels = not (use & _AS_NUMBERS or uses.may_calculate or self._spelling.decimal)
+        may_be_labels = not (use & _AS_NUMBERS or uses.unfollowed & {None, name} or self._spelling.decimal)
         if kind == "float" and may_be_labels and uses.sees(name) and merges_texts(cells, {}):
             if uses is self._uses:
                 self.watch.note_labels(name)
@@ -426,9 +426,9 @@ class RowTypes:
         cell = (column.value or "") if isinstance(column, AddedColumn) else cells[column.index]
         hint = ""
         # A word among guessed dates would not be helped by `date_format=`.
-        if column.is_guessed and "date_format" in str(error) and not any(map(str.isdigit, cell)):
+        if column.is_guessed and isinstance(error, cell_values.DateFormatError) and not any(map(str.isdigit, cell)):
             error = ValueError("is not a date")
-        if column.is_guessed and "=" not in str(error):  # the error names no option yet
+        if column.is_guessed and not isinstance(error, cell_values.OptionError):
             hint = (
                 f"; correct the cell, or give missing=[{cell.strip()[:80]!r}] if it stands for no value, "
                 f"or types={{{name!r}: str}} if the column is text"

@@ -14,7 +14,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
-from functools import partial
+from functools import cache, partial
 from itertools import product
 from typing import Any
 
@@ -167,13 +167,13 @@ def _lone_column(spelling: Spelling, use: Use) -> UndecidedColumn:
     return UndecidedColumn(0, Field("", "", Any), spelling, "guess", on_comma=lambda: None, use=use)
 
 
-_UNPROVEN = _lone_column(Spelling(prefer_point=False), Use.CALCULATED)
+_unproven_column = cache(partial(_lone_column, Spelling(prefer_point=False)))
 
 
-def clear_value(cell: str | None) -> Any:
+def clear_value(cell: str | None, use: Use = Use.CALCULATED) -> Any:
     """Return the number or time that a cell shows in every locale, or None for a missing one; else the cell itself."""
     try:
-        return _UNPROVEN.read(cell or "")
+        return _unproven_column(use).read(cell or "")
     except ValueError:
         return cell
 

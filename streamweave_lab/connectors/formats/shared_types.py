@@ -87,7 +87,8 @@ class TypeWatch:
             if name in self.may_merge:
                 self._look_for_merging(name, texts)
         for view, names in differing.items():
-            self._warn(view, sorted(names))
+            # The remedy shows the first name, so those that the node's code mentions come first.
+            self._warn(view, sorted(names, key=lambda name: (name not in view.own.function_texts, name)))
 
     def note_refusal(self, name: str) -> None:
         """Warn if a row is refused for a type that some node did not ask for."""

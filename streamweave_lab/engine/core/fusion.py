@@ -342,6 +342,8 @@ def _may_follow(runner: NodeRunner, *, decided: bool) -> bool:
         return False
     if has_own_code(node) or (decided and runner.facts.drops):
         return False
+    if runner.process != node.on_batch:  # something else must see each batch first
+        return False
     # The loop can neither take arrays instead of items, nor limit the time of a call.
     if isinstance(runner.ins[0], ColumnsChannel) or node._call_timeout is not None:
         return False

@@ -18,6 +18,7 @@ A *drill* is a fault that a user causes on purpose.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import product
 from random import Random
 
 from streamweave_lab.clock import Clock, HeldClock
@@ -135,10 +136,14 @@ class Core(BarrierTracker):
         self.row_judging_windows = [self.by_name[name] for name in sorted(by_row)]
         self.progress = Frontier(self.sinks)
         """The frontier of the run: the event time that all sinks have reached."""
-        tell_of_uses(nodes, graph._field_uses_under(config))  # sources of texts learn which fields to convert
+        uses = graph._field_uses_under(config)
+        tell_of_uses(nodes, uses)  # sources of texts learn which fields to convert
         self.columns = self._plan_columns(ordered)
         """Says which nodes get whole columns instead of rows."""
         self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]
+        for runner, each in product(self.runners, uses.values()):
+            if hidden := each.hidden.get(runner.node.name):
+                runner.process = hidden.before(runner.process)
         self._finish_wiring()
         for runner in self.runners:
             ways.prepare(runner)

@@ -27,6 +27,7 @@ from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.facts import Facts, facts_of
 from streamweave_lab.graph.fields.cells import with_cells
 from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.hidden_cells import HiddenCells, uses_of_cells
 from streamweave_lab.graph.fields.on_rows import COMPARISONS
 from streamweave_lab.graph.fields.operand_uses import use_of_operands
 from streamweave_lab.graph.fields.picking import expression_of, names_of
@@ -40,6 +41,7 @@ from streamweave_lab.graph.walks import STOP, edges_after
 
 _MAX_SEARCHED = 1000
 """How many entries of a container are examined at most. A larger one holds data."""
+_ALL: frozenset[str | None] = frozenset([None])
 
 
 class _Route(NamedTuple):
@@ -49,6 +51,8 @@ class _Route(NamedTuple):
     """The nodes that have made new rows of it, and so may have renamed or added fields."""
     changed_by: str = ""
     """The first node that may have changed it in any way, so that names need not lead back to the source."""
+    seen_by: str = ""
+    """The first node with a function that has got the item."""
 
 
 def field_uses(nodes: Collection[Node], edges: Sequence[Edge], settings: Values) -> dict[str, FieldUses]:
@@ -117,10 +121,13 @@ class _Trace:
         self.senders: dict[str, list[str]] = defaultdict(list)
         self._edges: dict[In[Any], set[Out[Any]]] = defaultdict(set)
         """By input port: the ports from which the items come there."""
+        self._all_edges = edges
         self._all_senders = {edge.source.node.name for edge in edges}
         self._steps_follow = {edge.source.node.name for edge in edges if edge.target.node.name in self._all_senders}
         self._reads: list[tuple[str, Expression, Use, _Route]] = []
         """Each expression that gets the items, with its node, the use of its value, and the way there."""
+        self._behind_functions: dict[str, _Route] = {}
+        """By node: a route there on which a function gets the items first."""
         if source.time is not None and named_time_of(source.time) is None:  # time= is a function of the user's
             parsed = dict.fromkeys(_texts_in(source.time) or (), Use.TEXT)  # it parses these fields itself
             self.note(source.name, replace(_uses_of_function(source.time), by_name=parsed, shows_all=True))
@@ -147,7 +154,36 @@ class _Trace:
                 needs_all_rows = node in self.senders and (facts.depends_on_order or not facts.passes_fields)
                 views[node] = View(node, own, so_far, needs_all_rows)
         whole = merged([view.own for view in views.values()])
-        return replace(whole, views=tuple(views.values()), cells=self._cells(whole))
+        hidden = {node: self._hidden(node, route, whole) for node, route in self._behind_functions.items()}
+        return replace(
+            whole,
+            views=tuple(views.values()),
+            cells=self._cells(whole),
+            hidden={node: cells for node, cells in hidden.items() if cells},
+        )
+
+    def _hidden(self, node: str, route: _Route, whole: FieldUses) -> HiddenCells | None:
+        """Return the cells that the source would convert for a node if no function were in the way; None if none."""
+        source: Any = self.source
+        origin = source._cell_origin("", whole) if isinstance(source, GivesTexts) else None
+        if origin is None or origin.value_of is None or whole.is_table:
+            return None
+        facts = self._facts[node]
+        reads = [(expression, use) for reader, expression, use, _ in self._reads if reader == node]
+        needs = merged([FieldUses({name: use}) for read in reads for name, use in uses_of_cells(*read)])
+        uses = {name: use for name, use in needs.by_name.items() if needs.needs_values(name)}
+        uses = {name: use for name, use in uses.items() if not whole.needs_values(name)}
+        calculated = {name for name, use in uses.items() if Use.CALCULATED in use}
+        if not facts.passes_fields:  # only its results count, and they are the same but for an order
+            uses = {name: use for name, use in uses.items() if Use.ORDERED in use and name not in calculated}
+            calculated = set()
+        wanted: dict[str, Use] | None = uses
+        if facts.sends == "rows" and not route.reshaped_by:
+            wanted = facts.picks and dict.fromkeys(facts.picks.values(), Use.NONE)
+        if wanted == {}:
+            return None
+        function = route.changed_by or route.seen_by
+        return HiddenCells(source.name, function, calculated, wanted, whole.needs_values, origin.value_of)
 
     def _cells(self, whole: FieldUses) -> dict[str, dict[str, CellOrigin]]:
         """Return by node the fields of its expressions that are cells of the source."""
@@ -182,7 +218,11 @@ class _Trace:
         facts = self._facts[sender]
         if port == "error":
             return STOP
-        if port == "late" or sender == self.source.name or facts.sends == "items":  # these leave as they came
+        if port == "late" or sender == self.source.name:  # these leave as they came
+            return route
+        if facts.functions and not route.seen_by:
+            route = route._replace(seen_by=sender)
+        if facts.sends == "items":
             return route
         if _sends_only_named(facts):
             return STOP
@@ -195,6 +235,8 @@ class _Trace:
         node = port.node.name
         facts = self._facts[node]
         self._notes[node] += map(_uses_of_function, facts.functions)
+        if route.seen_by:
+            self._behind_functions[node] = route
         if not route.changed_by:
             self.note(node, self._uses_of_rows(node, route))
         for reader, use, read_port in facts.reads:
@@ -222,8 +264,23 @@ class _Trace:
             is_table=facts.sends == "rows",
             shows_all=gets_rows and not picks,
             seen=frozenset(seen if gets_rows and facts.keeps != "count" else ()),
-            may_calculate=not facts.passes_fields and node in self._steps_follow,
+            unfollowed=self._unfollowed(node, route),
         )
+
+    def _unfollowed(self, node: str, route: _Route) -> frozenset[str | None]:
+        """Return the columns whose cells may be in a node's results, for a later step to calculate with."""
+        facts = self._facts[node]
+        if facts.passes_fields or node not in self._steps_follow:
+            return frozenset()
+        later = [self._facts[edge.target.node.name] for edge, _ in edges_after(self._all_edges, node, 0, lambda *_: 0)]
+        if facts.columns is None or not _sends_only_named(facts) or any(each.functions for each in later):
+            return _ALL
+        # The results are rows, in which a key keeps its name.
+        idle_keys = {name for read in facts.reads if read.use is Use.KEY for name in names_of(read.reader) or ()}
+        idle_keys -= {name for read in facts.reads if read.use is not Use.KEY for name in read.fields or ()}
+        idle_keys -= {name for each in later for name in _fields_worked_on(each)}
+        fields = {name for read in facts.reads for name in read.fields or ()} - idle_keys
+        return frozenset(filter(None, (self._name_at_source(name, route) for name in fields)))
 
     def _name_at_source(self, name: str | None, route: _Route) -> str | None:
         """Return what the source calls a field that has come along this route; None if a node has made the field."""
@@ -249,7 +306,14 @@ class _Trace:
 
 def _uses_of_function(function: object) -> FieldUses:
     texts = _texts_in(function)
-    return FieldUses(function_texts=frozenset(texts or ()), has_unknown_code=texts is None, may_calculate=True)
+    return FieldUses(function_texts=frozenset(texts or ()), has_unknown_code=texts is None, unfollowed=_ALL)
+
+
+def _fields_worked_on(facts: Facts) -> set[str]:
+    """Return the fields that a node reads or renames, but for those by which it only groups."""
+    reads = [read for read in facts.reads if read.use is not Use.KEY or facts.matches_keys]
+    renamed = {old for new, old in (facts.picks or {}).items() if old != new}
+    return renamed.union(*(read.fields or () for read in reads))
 
 
 def _sends_only_named(facts: Facts) -> bool:

@@ -10,9 +10,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Flag, auto
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.graph.fields.times import named_time_of
+
+if TYPE_CHECKING:
+    from streamweave_lab.graph.fields.hidden_cells import HiddenCells
 
 
 class Use(Flag):
@@ -64,14 +67,16 @@ class FieldUses:
     """The texts in the code of the user's functions: names of the fields that they read, and cells that they expect."""
     has_unknown_code: bool = False
     """Whether the items reach code of the user's that may read any field."""
-    may_calculate: bool = False
-    """Whether cells get where their names are not followed, as into a function, so that any may be calculated with."""
+    unfollowed: frozenset[str | None] = frozenset()
+    """The fields that may be calculated with where names are not followed, as in a function. None stands for all."""
     seen: frozenset[str | None] = frozenset()
     """The fields that a function or a sink gets without naming them. None stands for all."""
     views: tuple[View, ...] = ()
     """One for each node that gets the items."""
     cells: Mapping[str, dict[str, CellOrigin]] = field(default_factory=dict)
     """By node: the fields of its expressions that are cells."""
+    hidden: Mapping[str, HiddenCells] = field(default_factory=dict)
+    """By node: the cells that it gets as text because of a function."""
 
     def of(self, name: str) -> Use:
         """Return the uses of a field."""
@@ -147,7 +152,7 @@ def merged(parts: Sequence[FieldUses]) -> FieldUses:
         shows_all=any(part.shows_all for part in parts),
         function_texts=frozenset(text for part in parts for text in part.function_texts),
         has_unknown_code=any(part.has_unknown_code for part in parts),
-        may_calculate=any(part.may_calculate for part in parts),
+        unfollowed=frozenset(name for part in parts for name in part.unfollowed),
         seen=frozenset(name for part in parts for name in part.seen),
     )
 
@@ -171,7 +176,7 @@ class CellOrigin(NamedTuple):
     source: str
     has_empty_texts: bool
     """Whether rows have "" for an empty cell, instead of None."""
-    value_of: Callable[[Any], Any] | None
+    value_of: Callable[..., Any] | None
     """If the source leaves the column as text: returns the number or time in a cell, or else the cell."""
     aggregated: Use = Use.NONE
     """What the node's aggregates do with the bare field."""

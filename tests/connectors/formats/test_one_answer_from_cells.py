@@ -183,3 +183,71 @@ def test_a_join_that_merges_versions_warns(saved):
 def test_an_empty_text_finds_empty_cells_also_behind_a_function(saved):
     steps = sw.Map("same", lambda row: row), sw.Filter("empty", col("status") == "")
     assert [row["id"] for row in through(CSV("rows", saved(orders(4)), types={}), *steps)] == [0, 3]
+
+
+SAME = sw.Map("same", lambda row: row)
+BILLS = "id,billed,paid\na,2.50,2.5\nb,10,10.00\nc,3,4\n"
+
+
+@pytest.mark.parametrize("rows", [3, 3000], ids=["few rows", "enough rows to fuse the nodes"])
+@pytest.mark.parametrize("shards", [None, 2])
+def test_a_number_that_is_made_behind_a_function_travels_on_but_not_to_another_branch(saved, rows, shards):
+    same = CSV("rows", saved("n\n" + "9\n10\n1\n" * rows)) >> SAME
+    twice = same >> sw.Filter("big", col("n") > 5) >> sw.Map("twice", lambda row: row["n"] * 2) >> sw.Collect("out")
+    assert sw.Graph("g", twice).run_to_end(shards=shards)["out"].items == [18, 20] * rows
+    run = sw.Graph("g", twice, same >> sw.Collect("raw")).run_to_end(shards=shards)
+    assert run["raw"].items[:2] == [{"n": "9"}, {"n": "10"}]
+
+
+@pytest.mark.parametrize(
+    "step",
+    [
+        sw.Filter("next", col("billed") == col("paid")),
+        sw.Select("next", "id", "billed"),
+        sw.Assign("next", twice=lambda row: row["billed"] * 2),
+    ],
+    ids=lambda step: step.kind,
+)
+def test_cells_that_stay_text_only_because_of_a_function_give_a_warning_whose_remedies_work(saved, step):
+    path = saved(BILLS)
+    _, said = warning_of(CSV("rows", path) >> SAME >> step >> sw.Collect("out"))
+    assert re.search("next: the cells of 'billed' stay text.* through same;.* rows types={}", said)
+    assert through(CSV("rows", path, types={}), SAME, step)[0]["billed"] == 2.5
+    assert all(type(row["billed"]) is str for row in through(CSV("rows", path, types="text"), SAME, step))
+
+
+def test_a_greatest_cell_that_stays_text_because_of_a_filter_gives_a_warning(saved):
+    kept = CSV("rows", saved("n\n1\n2\n")) >> sw.Filter("all", bool)
+    run, said = warning_of(kept >> sw.Reduce("most", {"n": sw.max("n")}) >> sw.Collect("out"))
+    assert run["out"].items[-1] == {"n": "2"}
+    assert re.search("most: the cells of 'n' stay text.* through all;", said)
+
+
+def test_cells_behind_a_function_give_no_warning_if_it_converts_some_or_they_would_stay_text(saved):
+    parse = sw.Map("parse", lambda row: row | {"paid": float(row["paid"])})
+    assert through(CSV("rows", saved(BILLS)), parse, sw.Select("brief", "billed"))[0] == {"billed": "2.50"}
+    assert through(CSV("rows", saved(BILLS)), SAME, sw.Select("brief", "id"))[0] == {"id": "a"}
+    assert through(CSV("rows", saved("k,zip\na,01067\n")), SAME, sw.Select("brief", "zip")) == [{"zip": "01067"}]
+
+
+@pytest.mark.parametrize(
+    ("later", "versions"),
+    [
+        ([sw.Select("brief", "v", "n")], ["1.1", "1.10"]),
+        ([sw.Filter("some", col("n") > 0)], ["1.1", "1.10"]),
+        ([sw.Filter("new", col("v") > 1)], [1.1]),
+        ([sw.Select("brief", "v", number="v"), sw.Filter("new", col("number") > 1)], [1.1]),
+        ([sw.Filter("new", lambda row: row["v"] > 1)], [1.1]),
+    ],
+)
+def test_the_keys_of_a_window_stay_apart_unless_a_later_step_may_calculate_with_them(saved, later, versions):
+    source = CSV("rows", saved("at,v\n1,1.1\n2,1.10\n"), time="at")
+    by_version = sw.Window("all", {"n": sw.count()}, sw.Tumbling("1d"), key="v")
+    with pytest.warns(RuntimeWarning, match="the column 'v'"):
+        assert [row["v"] for row in through(source, by_version, *later)] == versions
+
+
+def test_the_remedy_for_shared_types_shows_a_column_that_the_function_names(saved):
+    found = CSV("rows", saved("day,status\n2024-03-01,200\n")) >> sw.Filter("ok", lambda row: row["status"] == "200")
+    _, said = warning_of(found >> sw.Select("brief", "day") >> sw.Collect("out"))
+    assert "types={'status': str}" in said

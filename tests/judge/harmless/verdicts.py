@@ -33,7 +33,7 @@ class Outcome(Enum):
     UNSEEN = "CSV cells are converted at another place, and no function or sink can tell"
     MERGED = "a node uses the order of a merge"
     WARNED = "CSV types differ, with a warning"
-    RETYPED = "a new step in the way of a CSV without types converts its cells or hides them, without a warning"
+    RETYPED = "a new Select or test for missing values makes a CSV without types convert cells, as the manual says"
     DIAGNOSIS = "the DIAGNOSIS differs"
     ITEMS = "the ITEMS differ"
 
@@ -75,7 +75,8 @@ class Comparison(NamedTuple):
         outcome, reason = _worst([*self._of_items(), *self._of_diagnosis(kind)])
         if not outcome.passes and kind in NEW_NODES and self.program.reads_csv and self._warns_of_types():
             outcome = Outcome.WARNED
-        if outcome is Outcome.ITEMS and kind == "idle_step" and self._is_retyped():
+        is_by_name = kind == "idle_step" and not self.changed.nodes["idle"].shows_items
+        if outcome is Outcome.ITEMS and is_by_name and self._is_retyped():
             outcome = Outcome.RETYPED
         return Verdict(outcome, reason, self.changed)
 

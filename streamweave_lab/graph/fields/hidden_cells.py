@@ -1,0 +1,94 @@
+"""Look after the cells that reach a node as text only because a function of the user's is in the way.
+
+Without the function, a CSV file without types would convert these columns for the node. With it, the source leaves them
+as text, and programs rely on that. A cell that the node calculates with becomes a number here, since text would be
+refused. The others stay text, and the node warns if the function has converted none of them either.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.fields.cells import takes_texts
+from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.operand_uses import use_of_operands
+from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.values.node_warnings import warn_once
+from streamweave_lab.showing import show
+
+Process = Callable[[str, Batch], None]
+
+_FIRST_ROWS = 100
+"""A column that would be converted shows it in so many rows."""
+
+
+@dataclass(frozen=True)
+class HiddenCells:
+    """The cells of one source that a function hides from one node."""
+
+    source: str
+    function: str
+    """The name of the node that has the function."""
+    calculated: Collection[str]
+    """The fields that must leave the node as numbers."""
+    wanted: Mapping[str, Use] | None
+    """The other fields that would be converted, with their uses; None for all."""
+    is_converted: Callable[[str], bool]
+    """Says whether the source converts a column itself."""
+    value_of: Callable[..., Any]
+
+    def before(self, process: Process) -> Process:
+        """Return a function that looks after the cells of a batch, and then gives it to `process`."""
+        rows_left = _FIRST_ROWS
+
+        def process_cells(port: str, batch: Batch) -> None:
+            nonlocal rows_left
+            for row in batch.items[:rows_left]:
+                rows_left -= 1
+                if name := self._left_as_text(row):
+                    self._warn(name)
+                    rows_left = 0
+                    break
+            for name in self.calculated:
+                batch = Batch(self._with_numbers(batch.items, name), batch.times)
+            process(port, batch)
+
+        return process_cells
+
+    def _with_numbers(self, rows: Iterable[Any], name: str) -> list[Any]:
+        """Return the rows with one field converted. A changed row is a copy, because another branch may have it too."""
+        return [
+            row | {name: self.value_of(row[name])} if type(row) is dict and type(row.get(name)) is str else row
+            for row in rows
+        ]
+
+    def _left_as_text(self, row: Any) -> str | None:
+        """Return a field that the source would have converted; None if the function seems to do the converting."""
+        if type(row) is not dict:
+            return None
+        cells = {name: cell for name, cell in row.items() if cell is not None and not self.is_converted(name)}
+        if any(type(cell) is not str for cell in cells.values()):
+            return None
+        uses = dict.fromkeys(cells, Use.NONE) if self.wanted is None else self.wanted
+        names = (name for name in cells if name in uses and name not in self.calculated)
+        return next((name for name in names if type(self.value_of(cells[name], uses[name])) is not str), None)
+
+    def _warn(self, name: str) -> None:
+        warn_once(
+            "data.types_shared",
+            f"the cells of {show(name, 80)} stay text, because they have come through {self.function}; without that "
+            f"node they would be converted. Give {self.source} types={{}} to convert all columns, or "
+            f'types="text" to keep the texts',
+        )
+
+
+def uses_of_cells(expression: Expression, use: Use) -> Iterator[tuple[str, Use]]:
+    """Yield each field of an expression with its use, but for those that an operator rightly takes as text."""
+    if expression.symbol == "field":
+        yield expression.operands[0], use
+    for part in expression.operands:
+        if isinstance(part, Expression) and not (part.symbol == "field" and takes_texts(expression)):
+            yield from uses_of_cells(part, use_of_operands(expression, use))
