@@ -57,8 +57,6 @@ _CREDIT_INTERVAL_SECONDS = 0.25
 class ShardedRun(AnyRun):
     """A finished run on several shards. `run["name"]` is a node with what it has gathered on all of them."""
 
-    failure = None
-    """Always None, because `run_to_end` raises a failure."""
     settled = True
     """Always True, because the run has ended."""
 
@@ -325,6 +323,3 @@ class VirtualShards:
 def _is_stale(run: LocalRun) -> bool:
     """Return whether a commit of this run was refused because a newer run has taken its shard over."""
     return run.checkpoints is not None and run.checkpoints.lost
-
-
-__all__ = ["MemoryLog", "ShardedRun", "VirtualShards", "run_shards_to_end"]

@@ -51,8 +51,8 @@ class Outlet(Generic[O_co]):
     """The left side of `>>`: an output port, a Source, a Step, or a path that ends in a Step."""
 
     def _tail(self) -> Out[O_co]:
-        """Return the port from which an edge leads."""
-        raise NotImplementedError
+        """Return the port from which an edge leads. For a node, that is `out`."""
+        return self.out  # type: ignore[attr-defined, no-any-return]  # ports and paths override this
 
     def _edges_before(self) -> tuple[Edge, ...]:
         """Return the edges of the path so far."""

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from streamweave_lab.showing import how_many
+
+Name = TypeVar("Name", bound=str)
 
 
 class NodeCounter(NamedTuple):
@@ -57,9 +59,9 @@ DECLARED = (
 COUNTERS = (*OF_ALL_NODES, *DECLARED)
 
 
-def sum_counts(counts: Iterable[Mapping[str, int]]) -> dict[str, int]:
+def sum_counts(counts: Iterable[Mapping[Name, int]]) -> dict[Name, int]:
     """Return the sum of each count by its name."""
-    total: Counter[str] = Counter()
+    total: Counter[Name] = Counter()
     for each in counts:
         total.update(each)
     return dict(total)

@@ -11,8 +11,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import streamweave_lab as sw
+from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.plan.spread import plan_spread
-from streamweave_lab.cluster.virtual import MemoryLog, ShardedRun, VirtualShards
+from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.testing.random_nodes import Version

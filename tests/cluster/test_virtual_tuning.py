@@ -12,11 +12,12 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.messages import Orders
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.config import ShardConfig
 from streamweave_lab.cluster.shard.tables import ClusterRecord
-from streamweave_lab.cluster.virtual import MemoryLog, ShardedRun, VirtualShards
+from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
 from streamweave_lab.config.model import NoSettings
 from streamweave_lab.config.tuning import dotted
 from streamweave_lab.connectors import JSONLines

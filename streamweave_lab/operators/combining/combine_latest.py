@@ -148,10 +148,6 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
             raise GraphError(f"{self!r} has no input {port!r}; it has {', '.join(self.inputs)}")
         return self.inputs[port]
 
-    def _tail(self) -> Out[P]:
-        """Return the port from which `node >> b` connects."""
-        return self.out
-
     def opened(self) -> None:
         """Start without items."""
         super().opened()

@@ -96,10 +96,6 @@ class _Join(JoiningNode, HoldingNode, Outlet[P], HasTables, Divisible, WithState
         """Return the arguments that give the saved state its meaning."""
         return {f"{side}_key": key for side, key in self._keys.items()}
 
-    def _tail(self) -> Out[P]:
-        """Return the port from which `join >> b` connects."""
-        return self.out
-
     def key_for(self, port: str) -> Callable[[Any], Any]:
         """Return the function that gives the key of an item."""
         return self._keys[port]

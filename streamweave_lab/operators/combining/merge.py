@@ -175,10 +175,6 @@ class Zip(Node, Outlet[P], Generic[L, R, P]):
             postpones=True,
         )
 
-    def _tail(self) -> Out[P]:
-        """Return the port from which `node >> b` connects."""
-        return self.out
-
     def opened(self) -> None:
         """Start without items."""
         self._waiting = {"left": TimedQueue(), "right": TimedQueue()}

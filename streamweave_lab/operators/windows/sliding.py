@@ -90,8 +90,7 @@ class SlidingState(EventTimeState):
                 self.node.holds += 1
             for window in cell.sent:
                 self.resend(window, [k])
-        self.note_partly_late([item for item, _ in partly_late], [time for _, time in partly_late])
-        self.send_late(late)
+        self.send_late(late, partly_late)
 
     def restore(self, state: Any) -> None:
         """Continue with these windows. Raises: StateError if they are in slices."""

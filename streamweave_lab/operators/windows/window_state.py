@@ -238,8 +238,10 @@ class WindowState:
         self.partly_late += len(items)
         report_partly_late(self.node, items, times)
 
-    def send_late(self, late: list[tuple[Any, float]]) -> None:
-        """Send late items, if there are any, by the port `late`."""
+    def send_late(self, late: list[tuple[Any, float]], partly_late: Sequence[tuple[Any, float]] = ()) -> None:
+        """Note the `partly_late` items, and send the late ones by the port `late`. Each comes with its event time."""
+        if partly_late:
+            self.note_partly_late([item for item, _ in partly_late], [time for _, time in partly_late])
         if late:
             self.node._outbox_for("late").late([item for item, _ in late], [time for _, time in late])
 

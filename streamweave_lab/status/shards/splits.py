@@ -11,12 +11,12 @@ In a source's SplitsStatus, `counts` has the number of splits in each state, and
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable
 from math import inf
 
 from streamweave_lab.graph.split_facts import MOST_LISTED, SplitState
 from streamweave_lab.showing import how_many, show
+from streamweave_lab.status.counters import sum_counts
 from streamweave_lab.status.document import HoldingSplit, SplitsStatus, SplitStatus, Status
 from streamweave_lab.status.lag import limited
 
@@ -76,9 +76,6 @@ def combined_splits(parts: Iterable[SplitsStatus | None]) -> SplitsStatus | None
     reports = [part for part in parts if part is not None]
     if len(reports) < 2:
         return next(iter(reports), None)
-    counts = Counter[SplitState]()
-    for part in reports:
-        counts.update(part.counts)
     holder = min((part.holder for part in reports if part.holder is not None), key=_holding_order, default=None)
     # The holder comes first, and then the splits with the oldest and the largest backlog.
     listed = sorted(
@@ -86,7 +83,7 @@ def combined_splits(parts: Iterable[SplitsStatus | None]) -> SplitsStatus | None
         key=lambda each: (each != holder, -(each.backlog_seconds or 0.0), -(each.backlog or 0), _holding_order(each)),
     )
     return SplitsStatus(
-        counts=dict(counts),
+        counts=sum_counts(part.counts for part in reports),
         listed=tuple(listed[:MOST_LISTED]),
         holder=holder,
         idle_after=reports[0].idle_after,

@@ -13,9 +13,10 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.cluster.exchange import Marks, Receive
 from streamweave_lab.cluster.exchange.blocks import Block, End, Entry, decode_entries, encode_entries
+from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.writer import Commit
-from streamweave_lab.cluster.virtual import MemoryLog, VirtualShards
+from streamweave_lab.cluster.virtual import VirtualShards
 from streamweave_lab.engine.checkpoints.writer import Cut
 from streamweave_lab.engine.readings.readiness import stuck_edges
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop

@@ -9,10 +9,11 @@ from typing import Any, Literal
 
 import streamweave_lab as sw
 from streamweave_lab.clock import VirtualClock
+from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.moving import SavedRun, UnreadBlock, layout_of, move_state
 from streamweave_lab.cluster.moving.unread import _saved_edges, _unread_items
 from streamweave_lab.cluster.plan.spread import plan_spread
-from streamweave_lab.cluster.virtual import MemoryLog, VirtualShards
+from streamweave_lab.cluster.virtual import VirtualShards
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, Cut
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.execution_parts import Resume

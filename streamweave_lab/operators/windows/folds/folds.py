@@ -19,7 +19,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from functools import partial, reduce
-from operator import add
+from operator import add, gt, lt
 from typing import Any, Generic, NamedTuple, TypeVar, overload
 
 from streamweave_lab.errors import GraphError
@@ -200,46 +200,34 @@ def min(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.m
     cannot be ordered: None or NaN from a function, or a value that cannot be compared with those before it. So the
     result does not depend on the order of the items.
     """
-    value_of = _as_function("min", f)
-    if expression_of(value_of) is not None:
-        return _skipping_fold(
-            "min", value_of, arithmetic.extreme(_name_for_text_warning("min", value_of), greatest=False)
-        )
-
-    def step(smallest: Any, item: S) -> Any:
-        value: Any = check_order(value_of(item))
-        return value if smallest is _NOTHING or value < smallest else smallest
-
-    def take(known: Any, values: list[Any]) -> Any:
-        check_orders(values)
-        return builtins.min(values if known is _NOTHING else [known, *values])
-
-    def merge(one: Any, other: Any) -> Any:
-        return other if other < one else one
-
-    return Fold(_NOTHING, step, _or_none, merge, plain=True, at_once=AtOnce(value_of, take), name="min", of=value_of)
+    return _extreme("min", f, greatest=False)
 
 
 def max(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.max
     """Find the greatest value of a field, or the greatest `f(item)`. The rules are those of `sw.min`."""
-    value_of = _as_function("max", f)
-    if expression_of(value_of) is not None:
-        return _skipping_fold(
-            "max", value_of, arithmetic.extreme(_name_for_text_warning("max", value_of), greatest=True)
-        )
+    return _extreme("max", f, greatest=True)
 
-    def step(greatest: Any, item: S) -> Any:
+
+def _extreme(name: str, f: Callable[[S], V] | Names, *, greatest: bool) -> Fold[S, V]:
+    """Return the fold for the smallest or the `greatest` value. Of equal values it keeps the first."""
+    value_of = _as_function(name, f)
+    if expression_of(value_of) is not None:
+        owner = _name_for_text_warning(name, value_of)
+        return _skipping_fold(name, value_of, arithmetic.extreme(owner, greatest=greatest))
+    beats, best_of = (gt, builtins.max) if greatest else (lt, builtins.min)
+
+    def step(best: Any, item: S) -> Any:
         value: Any = check_order(value_of(item))
-        return value if greatest is _NOTHING or value > greatest else greatest
+        return value if best is _NOTHING or beats(value, best) else best
 
     def take(known: Any, values: list[Any]) -> Any:
         check_orders(values)
-        return builtins.max(values if known is _NOTHING else [known, *values])
+        return best_of(values if known is _NOTHING else [known, *values])
 
     def merge(one: Any, other: Any) -> Any:
-        return other if other > one else one
+        return other if beats(other, one) else one
 
-    return Fold(_NOTHING, step, _or_none, merge, plain=True, at_once=AtOnce(value_of, take), name="max", of=value_of)
+    return Fold(_NOTHING, step, _or_none, merge, plain=True, at_once=AtOnce(value_of, take), name=name, of=value_of)
 
 
 def std(f: Callable[[S], float] | str) -> Fold[S, float | None]:

@@ -159,9 +159,7 @@ class SessionState(WindowState):
                     partly_late.append((item, time))
             except user_failure() as error:
                 self.reject(item, error, time)
-        if partly_late:
-            self.note_partly_late([item for item, _ in partly_late], [time for _, time in partly_late])
-        self.send_late(late)
+        self.send_late(late, partly_late)
 
     def _has_missed_a_session(self, key: Any, time: float) -> bool:
         """Return whether an item that is now in an open session may belong to a closed one too."""

@@ -195,9 +195,7 @@ class SlicedState(SlidingState):
                 self._store(windows, k, values, is_in_slice=time_slice is not None)
             if misses_some:
                 partly_late.append((item, time))
-        if partly_late:
-            self.note_partly_late([item for item, _ in partly_late], [time for _, time in partly_late])
-        self.send_late(late)
+        self.send_late(late, partly_late)
 
     def _add_pane(self, time_slice: Slice, key: Any, accumulator: Any) -> None:
         """Give a slice the first item of a key.
