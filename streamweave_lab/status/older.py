@@ -91,8 +91,8 @@ _FACTS_IN_EVENT = {
     "loop.stalled": r"^(?:node (?P<subject>.+)|.+) blocked the event loop for (?P<seconds>\d+\.\d) s",
     "worker.joined": r"^worker (?P<subject>\S+)",
     "worker.lost": r"^worker (?P<subject>\S+)",
-    "config.applied": r": (?P<subject>.*)",
-    "config.rolled_back": r": (?P<subject>.*)",
+    "config.applied": r": (?:tune\.)?(?P<subject>.*)",
+    "config.rolled_back": r": (?:tune\.)?(?P<subject>.*)",
 }
 """By the cause of a reason, and by the name of an event: a pattern whose groups are named after the facts."""
 _CODE_IN_EVENT = {
@@ -117,7 +117,7 @@ def completed(value: T) -> T:
     if isinstance(value, Status):
         return cast(T, _with_facts(_with_diagnosis(_with_causes(value))))
     if isinstance(value, EventStatus) and "code" not in value.model_fields_set:
-        facts = _groups(_FACTS_IN_EVENT.get(value.event, ""), value.message)
+        facts = _groups(_FACTS_IN_EVENT.get(value.event, ""), value.message.replace("; tune.", "; "))
         facts["code"] = event_code(value.event, value.error or value.message)
         return cast(T, EventStatus.model_validate(vars(value) | facts))
     if isinstance(value, RunEnd) and value.problem_code is None:
