@@ -1,11 +1,13 @@
-"""Make a call, here or in a thread of its own, and keep its result or its error in a future."""
+"""Make a call here or in a thread of its own, with its result or error in a future. Or hand it to a loop."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from concurrent.futures import Future
+from contextlib import suppress
+from contextvars import Context
 from threading import Thread
-from typing import TypeVar
+from typing import Any, TypeVar
 
 T = TypeVar("T")
 
@@ -38,3 +40,10 @@ def in_thread(call: Callable[[], T], name: str) -> Future[T]:
 
     Thread(target=work, name=name, daemon=True).start()
     return future
+
+
+def soon_on(loop: Any, callback: Callable[..., object], *args: object, context: Context | None = None) -> None:
+    """Have an event loop call back soon. Any thread may call this. If `loop` is None or closed, nothing happens."""
+    if loop is not None:
+        with suppress(RuntimeError):  # it is closed
+            loop.call_soon_threadsafe(callback, *args, context=context)

@@ -43,14 +43,14 @@ def put_document(text: str) -> None:
     click.echo(printable_json(text))
 
 
-def put_table(heads: Sequence[str], rows: Iterable[Row], *, title: str = "", right: Iterable[str] = ()) -> None:
+def put_table(heads: Sequence[str], rows: Iterable[Row], *, right: Iterable[str] = ()) -> None:
     """Print a table. If standard output is not a terminal, print plain columns without a frame.
 
-    In a terminal, the table has the `title`, and the columns whose headings are in `right` are aligned to the right.
+    In a terminal, the columns whose headings are in `right` are aligned to the right.
     """
     cells = [[_cell_text(cell) for cell in row] for row in rows]
     if on_terminal():
-        _put_framed(heads, cells, title, set(right))
+        _put_framed(heads, cells, set(right))
         return
     widths = [max(map(len, column)) for column in zip(heads, *cells, strict=True)]
     for row in [list(heads), *cells]:
@@ -92,11 +92,11 @@ def _cell_text(value: Any) -> str:
     return f"{value:,}" if isinstance(value, int) else printable_line(str(value))
 
 
-def _put_framed(heads: Sequence[str], rows: list[list[str]], title: str, right: set[str]) -> None:
+def _put_framed(heads: Sequence[str], rows: list[list[str]], right: set[str]) -> None:
     """Print the table of `put_table` for a terminal."""
     from rich.table import Table
 
-    table = Table(title=title or None, title_justify="left")
+    table = Table()
     for head in heads:
         table.add_column(head, justify="right" if head in right else "left", overflow="fold")
     for row in rows:

@@ -41,6 +41,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.recording.past import Past, recent_past_in
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import Loss
+from streamweave_lab.threads import soon_on
 from streamweave_lab.views.display import run_bundle
 
 if TYPE_CHECKING:
@@ -397,9 +398,8 @@ class BaseRun(AnyRun, Run):
         add = partial(self._parts.events.add, event, message, level=level)
         if self.loop is None or self.loop is asyncio._get_running_loop():
             add()
-            return
-        with suppress(RuntimeError):  # the loop is closed, and nobody listens any more
-            self.loop.call_soon_threadsafe(add)
+        else:
+            soon_on(self.loop, add)
 
     @property
     @abstractmethod

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from contextvars import Context
 from datetime import datetime
 from typing import Any, TypeVar
@@ -28,6 +27,7 @@ from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.source import END, Poll, Source, Wait, lag_and_idle_after
 from streamweave_lab.showing import how_many, show
+from streamweave_lab.threads import soon_on
 
 T = TypeVar("T")
 
@@ -202,9 +202,7 @@ class QueueRunner(SourceRunner):
             super().begin_again(None)
 
     def _wake_from_any_thread(self) -> None:
-        if self._loop is not None:
-            with suppress(RuntimeError):  # the loop is closed, and the run is reported as abandoned
-                self._loop.call_soon_threadsafe(self._poll_soon, context=Context())
+        soon_on(self._loop, self._poll_soon, context=Context())  # with a closed loop, the run is reported as abandoned
 
     def _poll_soon(self) -> None:
         is_released = not vars(self)  # the runners of an ended run lose all attributes, to free their items

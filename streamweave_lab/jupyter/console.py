@@ -40,6 +40,7 @@ from streamweave_lab.jupyter.report.service import Reports
 from streamweave_lab.jupyter.static_view import static_view
 from streamweave_lab.showing import show_error
 from streamweave_lab.status.ending import ENDED
+from streamweave_lab.threads import soon_on
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
@@ -284,8 +285,7 @@ class Console(BaseWidget):
 
     def _on_successor(self, run: LocalRun) -> None:
         """Schedule `_show_successor`. Called on the loop of the new run."""
-        if self._loop is not None and not self._loop.is_closed():
-            self._loop.call_soon_threadsafe(self._show_successor, run)
+        soon_on(self._loop, self._show_successor, run)
 
     def _show_successor(self, run: LocalRun) -> None:
         """Switch to a successor, unless no page has ever shown the console, or its output was cleared."""
@@ -326,8 +326,7 @@ class Console(BaseWidget):
 
     def _on_end(self) -> None:
         """Schedule `_show_end`. Called on the run's own loop."""
-        if self._loop is not None and not self._loop.is_closed():
-            self._loop.call_soon_threadsafe(self._show_end)
+        soon_on(self._loop, self._show_end)
 
     def _show_end(self) -> None:
         """Send the last state, once the run has settled."""
@@ -358,8 +357,4 @@ class Console(BaseWidget):
 
 def _loop_for(run: Run) -> asyncio.AbstractEventLoop | None:
     """Return the running loop, in a notebook that of the kernel; without one, the loop of the run."""
-    try:
-        return asyncio.get_running_loop()
-    except RuntimeError:
-        loop: asyncio.AbstractEventLoop | None = getattr(run, "loop", None)
-        return loop
+    return asyncio._get_running_loop() or getattr(run, "loop", None)

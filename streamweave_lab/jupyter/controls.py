@@ -18,6 +18,7 @@ from streamweave_lab.jupyter.frames import text
 from streamweave_lab.showing import LONGEST_ERROR, show_error, show_text
 from streamweave_lab.status.findings import USUAL_TIMEOUT
 from streamweave_lab.status.losses import losses_text
+from streamweave_lab.threads import soon_on
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -31,6 +32,7 @@ Answer = dict[str, Any]
 
 _ALREADY = {"pause": "paused", "resume": "running"}
 """The state in which a verb has nothing to do. Pressing its button again is not an error."""
+_BUTTON_VERBS = {name for name, row in VERBS.items() if row.has_button}
 
 
 class Controls:
@@ -57,7 +59,7 @@ class Controls:
         match verb:
             case "savepoint" if not hasattr(self._run, "savepoint"):  # a user's own Run may lack it
                 self._refuse(press_id, verb, f"there is no control {verb!r}")
-            case "drain" | "suspend" | "stop" | "pause" | "step" | "resume" | "checkpoint" | "savepoint":
+            case str() if verb in _BUTTON_VERBS:
                 self._ask(press_id, verb, self._send_result, **_arguments(VERBS[verb], message))
             case "reload-plan":
                 self._ask(press_id, "plan", self._show_plan)
@@ -70,8 +72,7 @@ class Controls:
         """Ask the run. When it has answered, call `then(press_id, verb, future)` on the loop."""
 
         def on_done(future: Future[Any]) -> None:
-            if not self._loop.is_closed():
-                self._loop.call_soon_threadsafe(then, press_id, verb, future)
+            soon_on(self._loop, then, press_id, verb, future)
 
         try:
             with acting("button"):  # the run's events say who has asked

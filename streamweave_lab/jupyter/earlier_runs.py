@@ -14,12 +14,12 @@ from math import nan
 from typing import Any
 
 from streamweave_lab.engine.readings.summary import summary_of
-from streamweave_lab.jupyter.frames import EVENTS_KEPT, events, frame, layout, summary_message
+from streamweave_lab.jupyter.frames import events, frame, layout, summary_message
 from streamweave_lab.jupyter.history import HISTORY_BYTES, Entry, History, Moment
 from streamweave_lab.recording.past import PastRun, choose_runs
 from streamweave_lab.showing import instant
 from streamweave_lab.status.condition import readiness, reason
-from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.document import MAX_EVENTS, EventStatus, Status
 from streamweave_lab.status.ending import ENDED, KILLED, ended_text, ending, failure_of
 from streamweave_lab.status.findings import edit_findings
 from streamweave_lab.status.run_end import RunEnd
@@ -134,7 +134,7 @@ class KeptRun:
         then, now = ({node.name for node in status.nodes} for status in (last, present))
         refusals = [{"node": node.name, **kind.model_dump()} for node in last.nodes for kind in node.refusals]
         return asdict(self.shown_end()) | {
-            "events": events(last.events)[:EVENTS_KEPT],
+            "events": events(last.events)[:MAX_EVENTS],
             "refusals": refusals,
             "added": sorted(now - then),
             "removed": sorted(then - now),

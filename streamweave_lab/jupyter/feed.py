@@ -25,7 +25,6 @@ from streamweave_lab.engine.readings.frame_numbers import Numbers
 from streamweave_lab.engine.readings.summary import Summary, summary_of
 from streamweave_lab.jupyter.earlier_runs import KeptRun, ShownEnd, add_past, within_limits
 from streamweave_lab.jupyter.frames import (
-    EVENTS_KEPT,
     events,
     frame,
     numbers_of,
@@ -41,7 +40,7 @@ from streamweave_lab.jupyter.history import History
 from streamweave_lab.jupyter.panels.shard_rows import Row, ShardChanges, shard_rows, without_clock_fields
 from streamweave_lab.recording.past import Past
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
-from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.document import MAX_EVENTS, EventStatus, Status
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.findings import edit_findings
 from streamweave_lab.status.progress import ProgressMeter
@@ -108,7 +107,7 @@ class _NewEvents:
         new = [event for event, key in zip(newest_first, keys, strict=True) if key not in self._known]
         self._last = newest_first
         self._known = set(keys)
-        return events(new)[:EVENTS_KEPT]
+        return events(new)[:MAX_EVENTS]
 
 
 class Feed:
@@ -261,7 +260,7 @@ class Feed:
             kept += frames
         present: dict[str, Any] = {
             "summary": self._summary_message(summary_of(status)),
-            "events": events(status.events)[:EVENTS_KEPT],
+            "events": events(status.events)[:MAX_EVENTS],
             "config": settings(status.config),
             "shards": self._shard_rows(status),
             "advice": self.advice,

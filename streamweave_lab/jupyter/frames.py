@@ -34,8 +34,6 @@ if TYPE_CHECKING:
 
     from streamweave_lab.engine.readings.summary import Summary
 
-EVENTS_KEPT = 200
-
 _FLOAT_BYTES = 8
 _HEAD_NUMBERS = 5
 _HEAD_CLOCKS = 3

@@ -28,6 +28,7 @@ from streamweave_lab.errors import ConfigError
 from streamweave_lab.showing import how_many, instant, printable_line
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import losses_text
+from streamweave_lab.threads import soon_on
 
 # The environment variables that systemd sets.
 SOCKET = "NOTIFY_SOCKET"
@@ -147,15 +148,11 @@ class Notifier:
         """The next timer of each repeated method."""
         loop = asyncio.get_running_loop()
 
-        def hand_over(event: EventStatus) -> None:
-            with contextlib.suppress(RuntimeError):  # this loop has closed meanwhile
-                loop.call_soon_threadsafe(self._on_event, event)
-
         def on_event_in_other_thread(event: EventStatus) -> None:
             # This is called on the run's loop, before the Status shows the event. So let that loop finish its
             # present callback first, and only then pass the event to our loop.
             if run.loop is not None:
-                run.loop.call_soon_threadsafe(hand_over, event)
+                run.loop.call_soon_threadsafe(soon_on, loop, self._on_event, event)
 
         # A run on workers has its own loop, in another thread.
         self._stop_observing = run.observe(self._on_event if run.loop is loop else on_event_in_other_thread)

@@ -87,9 +87,7 @@ def _to_json_value(value: Any) -> Any:
     return {field.name: getattr(value, field.name) for field in fields(value)}
 
 
-@cache
-def _adapter(kind: type) -> TypeAdapter[Any]:
-    return TypeAdapter(kind)
+_adapter = cache(TypeAdapter[Any])
 
 
 def pack_entries(entries: Iterable[Entry]) -> bytes:

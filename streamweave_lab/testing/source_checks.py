@@ -333,14 +333,10 @@ def _await_with_callback(awaited: Awaitable[Any], on_wait: Callable[[], None]) -
 
 def _run_coroutine(reading: Coroutine[Any, Any, None]) -> None:
     """Run a coroutine to its end; in another thread if this one has an event loop, as in a notebook."""
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        pass
-    else:
-        with ThreadPoolExecutor(1) as thread:
-            return thread.submit(asyncio.run, reading).result()
-    return asyncio.run(reading)
+    if asyncio._get_running_loop() is None:
+        return asyncio.run(reading)
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(asyncio.run, reading).result()
 
 
 def _require(condition: bool, message: str) -> None:

@@ -7,9 +7,9 @@ from typing import Any
 
 from streamweave_lab import Status
 from streamweave_lab.jupyter.feed import LEASE_SECONDS, Feed
-from streamweave_lab.jupyter.frames import EVENTS_KEPT, frame
+from streamweave_lab.jupyter.frames import frame
 from streamweave_lab.jupyter.history import HISTORY_BYTES, HISTORY_SECONDS, History
-from streamweave_lab.status.document import EventStatus, NodeStatus
+from streamweave_lab.status.document import MAX_EVENTS, EventStatus, NodeStatus
 
 
 def seen(items: int = 0, **more: Any) -> Status:
@@ -155,7 +155,7 @@ def test_a_page_that_begins_gets_everything_that_is_said() -> None:
     many = tuple(event(n) for n in range(300))
     present = feed.everything(seen(events=many))["present"]
     assert present["summary"]["state"] == "running"
-    assert len(present["events"]) == EVENTS_KEPT
+    assert len(present["events"]) == MAX_EVENTS
     assert present["config"] is None
 
 

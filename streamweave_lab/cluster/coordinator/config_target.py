@@ -20,6 +20,7 @@ from streamweave_lab.engine.reconfigure.verify import Health, Work
 from streamweave_lab.errors import StateError
 from streamweave_lab.status.condition import reasons_of
 from streamweave_lab.status.diagnosis.causes import HANGS_SECONDS
+from streamweave_lab.status.document import item_count
 from streamweave_lab.status.ending import failure_of
 from streamweave_lab.status.health import hanging_calls
 
@@ -85,8 +86,7 @@ class ShardsTarget:
             restarts = node.restarts
             if node.resting_seconds is not None:  # it waits for a restart that is not counted yet
                 restarts += 1
-            items = node.items_in or node.items_out  # a source has no inputs
-            nodes[node.name] = Work(items=sum(items.values()), errors=node.errors, restarts=restarts)
+            nodes[node.name] = Work(items=item_count(node), errors=node.errors, restarts=restarts)
         return Health(nodes, tuple(each.without_item for each in reasons_of(status)))
 
     def refusals(self) -> tuple[str, ...]:

@@ -36,13 +36,13 @@ def credits_by_edge(plan: SpreadPlan, status: Status) -> dict[str, Credit]:
         return {}
     output_edges: dict[str, list[EdgeStatus]] = {}
     for edge in status.edges:
-        output_edges.setdefault(_node_of(edge.source), []).append(edge)
+        output_edges.setdefault(edge.sender, []).append(edge)
     # Both are by node, and include all nodes after it. So the loop goes backwards from the sinks.
     item_limits: dict[str, float] = {}
     loads: dict[str, float] = {}
     for node in reversed(status.nodes):
         edges = output_edges.get(node.name, [])
-        loads[node.name] = (node.load or 0.0) + sum(loads[_node_of(edge.target)] for edge in edges)
+        loads[node.name] = (node.load or 0.0) + sum(loads[edge.receiver] for edge in edges)
         item_limits[node.name] = _item_limit(plan, node, edges, item_limits)
     sender_counts = _count_sending_shards(plan, status)
     credit_by_edge = {}
@@ -58,11 +58,6 @@ def credits_by_edge(plan: SpreadPlan, status: Status) -> dict[str, Credit]:
     return credit_by_edge
 
 
-def _node_of(port: str) -> str:
-    node, _ = split_port(port)
-    return node
-
-
 def _item_limit(
     plan: SpreadPlan, node: NodeStatus, output_edges: list[EdgeStatus], later_limits: dict[str, float]
 ) -> float:
@@ -76,7 +71,7 @@ def _item_limit(
     own_limit = _WORK_SECONDS / node.seconds_each if node.seconds_each else inf
     limit = min(own_limit, _GROWTH_IF_MEASURED * items_done)
     for edge in output_edges:
-        limit = min(limit, _limit_through(edge, later_limits[_node_of(edge.target)], items_done))
+        limit = min(limit, _limit_through(edge, later_limits[edge.receiver], items_done))
     return limit
 
 

@@ -15,7 +15,7 @@ import asyncio
 import threading
 from collections import deque
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from copy import copy
 from functools import cached_property
 from math import inf
@@ -30,6 +30,7 @@ from streamweave_lab.showing import show_error
 from streamweave_lab.state.outages import SAY_AFTER, SILENT_SECONDS, problem_code
 from streamweave_lab.state.stores.database import Database, TransactionalStore
 from streamweave_lab.state.stores.sqlite import SqliteStore
+from streamweave_lab.threads import soon_on
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.turns import Core
@@ -127,8 +128,7 @@ class ShardBlocks:
         self.fetched[edge, sender] = block.number
         if not self._is_wakeup_scheduled:
             self._is_wakeup_scheduled = True
-            with suppress(RuntimeError):  # the loop has ended
-                self._loop.call_soon_threadsafe(self._wake_receives)
+            soon_on(self._loop, self._wake_receives)
 
     def _wake_receives(self) -> None:
         self._is_wakeup_scheduled = False

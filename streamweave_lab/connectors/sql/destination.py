@@ -27,6 +27,7 @@ from uuid import UUID, uuid4
 from streamweave_lab.connector_base.destination import Pending, Written, begun_anew
 from streamweave_lab.connector_base.json_values import values_of, with_types
 from streamweave_lab.connector_base.lineage import GivenUp, TakenBack
+from streamweave_lab.connector_base.undoable import Undoable
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.fields.fields import warn_of_hidden_fields
 from streamweave_lab.graph.items.item_fields import fields_of
@@ -281,14 +282,16 @@ class TableDestination(ABC, Generic[D]):
 
     # --- Going back ---
 
-    def take_back(self, given_up: GivenUp) -> TakenBack:
-        """Roll back to the savepoint that `given_up` describes, in one transaction.
+    def take_back(self, given_up: GivenUp, undoable: Undoable) -> TakenBack:
+        """Roll back to the savepoint that `given_up` describes.
 
-        The savepoint's shards lose their rows from after it, and writers that began later lose all theirs.
+        The savepoint's shards lose their rows from after it, and writers that began later lose all theirs, in one
+        transaction. Before that, `undoable` goes back to the marks of a run without shards.
         """
-        # Only the state of a shard has the key "first". The caller has rolled back the others.
+        # Only the state of a shard has the key "first". The others are marks.
+        marks = [state for _, state in given_up.states if "first" not in state]
         saved = [Pending(**state) for _, state in given_up.states if "first" in state]
-        rows_removed = 0
+        rows_removed = sum(undoable.go_back(mark, keep=False) for mark in marks)
         reasons_for_kept_rows: list[str] = []
         refused: list[Any] = []
         with self._transaction() as db:

@@ -36,6 +36,7 @@ from streamweave_lab.state.record_storage import RecordStorage, record_storage_o
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd
+from streamweave_lab.threads import soon_on
 
 RECORD_BYTES = 20_000_000
 """The size of a record unless `record=` gives another."""
@@ -246,9 +247,8 @@ class Recording:
 
     def _add_pending_events_soon(self) -> None:
         """Have the run's loop call `add_pending_events`. This is for the two threads."""
-        with suppress(RuntimeError):  # the loop is closed
-            if self._loop is not None:  # without a loop, they are added at the run's beginning and its end
-                self._loop.call_soon_threadsafe(self.add_pending_events, context=Context())
+        # Without a loop, they are added at the run's beginning and its end.
+        soon_on(self._loop, self.add_pending_events, context=Context())
 
     def _warn(self, problem: str) -> None:
         if not self._has_warned and (run := self._run()) is not None:

@@ -59,6 +59,8 @@ class VerbRow:
     method: Literal["POST", "GET"] = "POST"
     """A POST begins an operation, which the client can poll. A GET changes nothing, and answers with the report."""
     ends_run: bool = False
+    has_button: bool = False
+    """Whether a page of the console may ask for it directly. A reload goes through its plan."""
     has_free_keywords: bool = False
     """Whether its method takes the user's own names as keywords, which its request holds in one member."""
 
@@ -68,9 +70,25 @@ class VerbRow:
 
 
 _ROWS = (
-    VerbRow("drain", TimeoutBody, Drained, "Take in nothing new, finish everything, and stop", ends_run=True),
-    VerbRow("suspend", TimeoutBody, Checkpointed, "Save everything in a checkpoint, and stop", ends_run=True),
-    VerbRow("stop", EmptyBody, Stopped, "Stop now; items in flight are dropped and counted", ends_run=True),
+    VerbRow(
+        "drain",
+        TimeoutBody,
+        Drained,
+        "Take in nothing new, finish everything, and stop",
+        ends_run=True,
+        has_button=True,
+    ),
+    VerbRow(
+        "suspend",
+        TimeoutBody,
+        Checkpointed,
+        "Save everything in a checkpoint, and stop",
+        ends_run=True,
+        has_button=True,
+    ),
+    VerbRow(
+        "stop", EmptyBody, Stopped, "Stop now; items in flight are dropped and counted", ends_run=True, has_button=True
+    ),
     VerbRow("plan", EmptyBody, Plan, "What a reload would change", method="GET"),
     VerbRow("reload", ReloadBody, Reloaded, "Read the configuration's sources again, and apply the changes"),
     VerbRow(
@@ -80,11 +98,17 @@ _ROWS = (
         "tune", TuneBody, Reloaded, "Change arguments of nodes, such as a concurrency or a lag", has_free_keywords=True
     ),
     VerbRow("rollback", RollbackBody, Reloaded, "Go back to an earlier configuration version"),
-    VerbRow("checkpoint", EmptyBody, Checkpointed, "Save the state of the whole graph"),
-    VerbRow("savepoint", SavepointBody, Savepoint, "Save the state of the whole graph under a name, and keep it"),
-    VerbRow("pause", EmptyBody, None, "Pause the run"),
-    VerbRow("resume", EmptyBody, None, "Resume a paused run"),
-    VerbRow("step", StepBody, Stepped, "Let a paused run process some items"),
+    VerbRow("checkpoint", EmptyBody, Checkpointed, "Save the state of the whole graph", has_button=True),
+    VerbRow(
+        "savepoint",
+        SavepointBody,
+        Savepoint,
+        "Save the state of the whole graph under a name, and keep it",
+        has_button=True,
+    ),
+    VerbRow("pause", EmptyBody, None, "Pause the run", has_button=True),
+    VerbRow("resume", EmptyBody, None, "Resume a paused run", has_button=True),
+    VerbRow("step", StepBody, Stepped, "Let a paused run process some items", has_button=True),
     VerbRow("tap", TapBody, Tapped, "Show items that pass some ports"),
 )
 VERBS: dict[str, VerbRow] = {row.name: row for row in _ROWS}

@@ -47,6 +47,7 @@ from streamweave_lab.showing import did_you_mean
 from streamweave_lab.status import health
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.shards.problems import health_text
+from streamweave_lab.threads import soon_on
 
 
 class Api:
@@ -86,9 +87,7 @@ class Api:
     def close(self) -> None:
         """End the event streams, and release every waiting request. May be called from any thread."""
         self.feed.close()
-        if self.loop is not None:
-            with suppress(RuntimeError):  # the server's loop has already ended
-                self.loop.call_soon_threadsafe(self.operations.close)
+        soon_on(self.loop, self.operations.close)
 
 
 Answer = Callable[[Api, Request], Awaitable[Response]]

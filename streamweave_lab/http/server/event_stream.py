@@ -19,6 +19,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.protocol import BasicRun
 from streamweave_lab.http.problems import to_json
 from streamweave_lab.status.document import EventStatus
+from streamweave_lab.threads import soon_on
 
 # The library sse-starlette is not used, because importing it replaces uvicorn's signal handler for the whole process.
 
@@ -58,7 +59,7 @@ class EventFeed:
         """End every stream. May be called from any thread."""
         self._closed = True
         self._stop_observing()
-        self._wake_streams()
+        soon_on(self._loop, self._set_wakeups)
 
     async def stream(self, after: int, seconds: float = inf) -> AsyncIterator[bytes]:
         """Yield the events after number `after`, then each new one, for `seconds` or until the client leaves."""
@@ -101,12 +102,7 @@ class EventFeed:
     def _append(self, event: EventStatus) -> None:
         self._numbered_events.append((self.newest_number + 1, event))
         self.newest_number += 1
-        self._wake_streams()
-
-    def _wake_streams(self) -> None:
-        if self._loop is not None:
-            with suppress(RuntimeError):  # the server's loop has ended
-                self._loop.call_soon_threadsafe(self._set_wakeups)
+        soon_on(self._loop, self._set_wakeups)
 
     def _set_wakeups(self) -> None:
         for wakeup in self.wakeups:

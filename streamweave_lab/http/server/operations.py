@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 import secrets
 from concurrent.futures import Future
-from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, NamedTuple, Protocol
@@ -24,6 +23,7 @@ from streamweave_lab.engine.verbs.requests import Arguments
 from streamweave_lab.http.problems import Problem, problem_of, to_jsonable
 from streamweave_lab.http.server.event_stream import is_set_within
 from streamweave_lab.status.document import Status
+from streamweave_lab.threads import soon_on
 
 MAX_KEPT = 256
 """Operations that are remembered after they have ended, together with their idempotency keys."""
@@ -200,8 +200,7 @@ class Operations:
 
 def _end_on(loop: asyncio.AbstractEventLoop, operation: Operation) -> None:
     """Have the server's `loop` end an operation that the run has answered. Any thread may call this."""
-    with suppress(RuntimeError):  # the server has been closed
-        loop.call_soon_threadsafe(operation.end, _problem_if_failed(operation))
+    soon_on(loop, operation.end, _problem_if_failed(operation))
 
 
 def _problem_if_failed(operation: Operation) -> Problem | None:

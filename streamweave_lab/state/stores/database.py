@@ -216,15 +216,19 @@ class TransactionalStore(OwnNames, ABC):  # OwnNames keeps a user's subclass fro
     def hold(self, graph: str, alive: Callable[[], bool] = always) -> Lease:
         """Take the lease on a graph. `alive` returns whether the run still runs. Raises: StoreHeldError."""
 
-    @abstractmethod
     def held(self, graph: str) -> StoreHeldError | None:
-        """Return the StoreHeldError that `hold` would raise now, or None. This changes nothing."""
+        """Return the StoreHeldError that `hold` would raise now, or None. Raises: StateError, OSError."""
+        return self._lease(graph, always).taken()  # only asks whether another run has it
 
     @abstractmethod
     def close(self) -> None:
         """Close the database."""
 
     # --- Each database in its own way ---
+
+    @abstractmethod
+    def _lease(self, graph: str, alive: Callable[[], bool]) -> Lease:
+        """Return the lease on a graph, not yet taken."""
 
     @abstractmethod
     def _reading(self) -> AbstractContextManager[Database]:

@@ -24,7 +24,7 @@ from threading import RLock
 from uuid import uuid4
 from weakref import WeakSet, finalize
 
-from streamweave_lab.errors import StateError, StoreHeldError
+from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import DAMAGE_REMEDY, is_outage, store_error
 from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
 from streamweave_lab.state.manifest import checksum, newer_format_text
@@ -98,10 +98,6 @@ class SqliteStore(TransactionalStore):
             return self._lease(graph, alive).take()
         except OSError as error:
             raise store_error(self.path, "written", error) from error
-
-    def held(self, graph: str) -> StoreHeldError | None:
-        """Return the StoreHeldError that `hold` would raise now, or None. This changes nothing. Raises: OSError."""
-        return self._lease(graph, always).taken()
 
     def record_shelf(self) -> RecordStorage | None:
         """Return where runs keep their record: in the folder `.NAME-record` next to the file, so it needs no lock."""

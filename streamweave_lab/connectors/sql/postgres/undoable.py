@@ -132,12 +132,7 @@ class PostgresUndoable(Undoable):
 
     def take_back(self, given_up: GivenUp) -> TakenBack:
         """Roll back to a savepoint: delete the later rows of its writers, and all rows of writers that began later."""
-        # `states` has the savepoint's state of each writer. One with the key "first" is not a mark, but the state of a
-        # shard in a cluster, which the destination handles.
-        marks = [state for _, state in given_up.states if "first" not in state]
-        rows = sum(self.go_back(mark, keep=False) for mark in marks)
-        taken = self._destination.take_back(given_up)
-        return taken._replace(rows=taken.rows + rows)
+        return self._destination.take_back(given_up, self)
 
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
         """Write the rows that an earlier attempt has not written, in one transaction.

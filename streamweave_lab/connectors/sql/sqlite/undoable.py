@@ -112,12 +112,7 @@ class SQLiteUndoable(Undoable):
 
     def take_back(self, given_up: GivenUp) -> TakenBack:
         """Roll back to a savepoint: delete the later rows of its writers, and all rows of writers that began later."""
-        # `states` has (shard, state) for each writer in the savepoint. A state with the key "first" is not a mark, but
-        # that of a shard in a cluster, which the destination handles.
-        marks = [state for _, state in given_up.states if "first" not in state]
-        rows = sum(self.go_back(mark, keep=False) for mark in marks)
-        taken = self._destination.take_back(given_up)
-        return taken._replace(rows=taken.rows + rows)
+        return self._destination.take_back(given_up, self)
 
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
         """Write rows, and commit them if each batch is a transaction."""

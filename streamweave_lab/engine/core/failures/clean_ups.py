@@ -11,13 +11,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
-from contextlib import suppress
 from contextvars import ContextVar
 from functools import partial
 from threading import Timer
 from typing import Any
 
 from streamweave_lab.engine.core.failures.contained_exits import contain_exits, is_loop_ending
+from streamweave_lab.threads import soon_on
 
 CLEAN_UP_SECONDS = 5.0
 """How long the tasks of a node may take to end. Also in virtual time these are real seconds, which a network needs."""
@@ -140,12 +140,7 @@ class _CleanUp:
 
 def call_in_real_time(loop: asyncio.AbstractEventLoop, seconds: float, callback: Callable[[], object]) -> Timer:
     """Call back on a loop after so many real seconds. The timer is a thread, as the loop's clock may be virtual."""
-
-    def on_timer() -> None:
-        with suppress(RuntimeError):  # the loop may be closed
-            loop.call_soon_threadsafe(callback)
-
-    timer = Timer(seconds, on_timer)
+    timer = Timer(seconds, soon_on, (loop, callback))
     timer.daemon = True
     timer.start()
     return timer

@@ -60,10 +60,7 @@ def let_interrupts_in(loop: asyncio.AbstractEventLoop) -> bool:
 
 def lets_interrupts_in() -> bool:
     """Return whether the running loop is that of a kernel, so that code of runs needs a Guard."""
-    try:
-        return _Kernel.loop is not None and _Kernel.loop is asyncio.get_running_loop()
-    except RuntimeError:  # no loop is running
-        return False
+    return _Kernel.loop is not None and _Kernel.loop is asyncio._get_running_loop()
 
 
 def callback_failure() -> tuple[type[BaseException], ...]:

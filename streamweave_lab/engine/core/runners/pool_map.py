@@ -15,8 +15,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import Iterable
 from typing import Any
 
 from streamweave_lab.engine.core.interfaces import Turns
@@ -26,6 +25,7 @@ from streamweave_lab.engine.core.runners.pool import BATCHES_PER_WORKER, Process
 from streamweave_lab.engine.core.runners.pool_process import Program
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.operators.map import Map
+from streamweave_lab.threads import soon_on
 
 BATCH_SECONDS = 0.01
 """Seconds of work in a batch: much more than the cost of sending one, and soon done."""
@@ -267,20 +267,16 @@ class _OnLoop:
         return self._loop.is_closed()
 
     def on_batch_done(self, queue: WorkerQueue, work: WorkBatch) -> None:
-        self._call(self._runner.on_batch_done, queue, work)
+        soon_on(self._loop, self._runner.on_batch_done, queue, work)
 
     def on_process_lost(self, message: str) -> None:
-        self._call(self._runner.on_process_lost, message)
+        soon_on(self._loop, self._runner.on_process_lost, message)
 
     def on_worker_failed(self, error: BaseException) -> None:
-        self._call(self._runner.on_worker_failed, error)
+        soon_on(self._loop, self._runner.on_worker_failed, error)
 
     def on_worker_ended(self, queue: WorkerQueue) -> None:
-        self._call(self._runner.on_worker_ended, queue)
-
-    def _call(self, callback: Callable[..., None], *args: Any) -> None:
-        with suppress(RuntimeError):  # the loop is closed: the run is over
-            self._loop.call_soon_threadsafe(callback, *args)
+        soon_on(self._loop, self._runner.on_worker_ended, queue)
 
 
 def _unpack(work: WorkBatch) -> None:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from copy import copy
 
-from streamweave_lab.errors import StateError, StoreHeldError
+from streamweave_lab.errors import StateError
 from streamweave_lab.extras import needing
 from streamweave_lab.state.lease import Lease, always
 from streamweave_lab.state.manifest import newer_format_text
@@ -80,10 +80,6 @@ class PostgresStore(TransactionalStore):
     def hold(self, graph: str, alive: Callable[[], bool] = always) -> Lease:
         """Take the lease on a graph: a lock that the server releases when this process ends."""
         return self._lease(graph, alive).take()
-
-    def held(self, graph: str) -> StoreHeldError | None:
-        """Return the StoreHeldError that `hold` would raise now, or None. Raises: StateError."""
-        return self._lease(graph, always).taken()  # only asks whether another run has it
 
     def record_shelf(self) -> RecordStorage:
         """Return where runs keep their history (record): in the table `streamweave_record`, by a new connection."""
