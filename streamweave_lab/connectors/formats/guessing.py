@@ -170,10 +170,10 @@ def _lone_column(spelling: Spelling, use: Use) -> UndecidedColumn:
 _unproven_column = cache(partial(_lone_column, Spelling(prefer_point=False)))
 
 
-def clear_value(cell: str | None, use: Use = Use.CALCULATED) -> Any:
+def clear_value(cell: str, use: Use) -> Any:
     """Return the number or time that a cell shows in every locale, or None for a missing one; else the cell itself."""
     try:
-        return _unproven_column(use).read(cell or "")
+        return _unproven_column(use).read(cell)
     except ValueError:
         return cell
 

@@ -56,16 +56,9 @@ def _meaning_of(name: str, origin: CellOrigin, above: tuple[Expression, ...]) ->
     if not origin.changed_by:
         is_number = Use.CALCULATED in use and bool(constants or not above)  # the source has converted it
         return _empty_as_missing if origin.has_empty_texts and not is_number else None
-    # A function has had the row, so a text may be its own. It gets another meaning only where it would be refused.
-    if Use.CALCULATED in use and not (above and takes_texts(above[0])):
-        return origin.value_of
+    # A function has had the row, so a text may be its own.
     is_false_either_way = bool(symbols) and set(symbols) <= {*_EQUALITY, "&", "|"}
     return partial(_doubt_empty, name, origin) if origin.has_empty_texts and not is_false_either_way else None
-
-
-def takes_texts(operator: Expression) -> bool:
-    """Return whether an operator that may calculate also has a meaning for texts."""
-    return operator.symbol in ("cast", "fill_null") or (operator.symbol == "+" and not constants_in(operator))
 
 
 def _empty_as_missing(text: str | None) -> str | None:

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.fields.cells import takes_texts
 from streamweave_lab.graph.fields.expressions import Expression
-from streamweave_lab.graph.fields.operand_uses import use_of_operands
+from streamweave_lab.graph.fields.operand_uses import constants_in, use_of_operands
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.values.node_warnings import warn_once
 from streamweave_lab.showing import show
@@ -33,12 +33,13 @@ class HiddenCells:
     function: str
     """The name of the node that has the function."""
     calculated: Collection[str]
-    """The fields that must leave the node as numbers."""
+    """The fields that the node must get as numbers."""
     wanted: Mapping[str, Use] | None
     """The other fields that would be converted, with their uses; None for all."""
     is_converted: Callable[[str], bool]
     """Says whether the source converts a column itself."""
     value_of: Callable[..., Any]
+    """Returns the value of a cell for a `use`, or else the cell."""
 
     def before(self, process: Process) -> Process:
         """Return a function that looks after the cells of a batch, and then gives it to `process`."""
@@ -60,8 +61,9 @@ class HiddenCells:
 
     def _with_numbers(self, rows: Iterable[Any], name: str) -> list[Any]:
         """Return the rows with one field converted. A changed row is a copy, because another branch may have it too."""
+        number_in = partial(self.value_of, use=Use.CALCULATED)
         return [
-            row | {name: self.value_of(row[name])} if type(row) is dict and type(row.get(name)) is str else row
+            row | {name: number_in(row[name])} if type(row) is dict and type(row.get(name)) is str else row
             for row in rows
         ]
 
@@ -89,6 +91,8 @@ def uses_of_cells(expression: Expression, use: Use) -> Iterator[tuple[str, Use]]
     """Yield each field of an expression with its use, but for those that an operator rightly takes as text."""
     if expression.symbol == "field":
         yield expression.operands[0], use
+    joins_texts = expression.symbol == "+" and not constants_in(expression)
+    takes_texts = joins_texts or expression.symbol in ("cast", "fill_null")
     for part in expression.operands:
-        if isinstance(part, Expression) and not (part.symbol == "field" and takes_texts(expression)):
+        if isinstance(part, Expression) and not (part.symbol == "field" and takes_texts):
             yield from uses_of_cells(part, use_of_operands(expression, use))

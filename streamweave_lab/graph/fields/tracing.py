@@ -14,11 +14,12 @@ string constants of functions are collected. The views show where that makes a d
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from itertools import islice, permutations
+from operator import attrgetter
 from types import FunctionType
 from typing import Any, NamedTuple
 
@@ -83,7 +84,7 @@ def _doubt_empty_texts(uses: FieldUses, other: _Trace, other_uses: FieldUses) ->
     for node in other.senders:
         for name, origin in uses.cells.get(node, {}).items():
             if origin.has_empty_texts and not origin.changed_by and name not in other_uses.cells.get(node, ()):
-                uses.cells[node][name] = origin._replace(changed_by=f"a merge with {other.source.name}", value_of=None)
+                uses.cells[node][name] = origin._replace(changed_by=f"a merge with {other.source.name}")
 
 
 def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses]) -> None:
@@ -101,7 +102,7 @@ def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses]) -> None:
 
 def _joint(origins: Sequence[CellOrigin]) -> CellOrigin:
     """Return one origin for a field that comes from several sources, whichever of them is drawn first."""
-    rawest = max(origins, key=lambda origin: (origin.has_empty_texts, origin.value_of is not None))
+    rawest = max(origins, key=attrgetter("has_empty_texts"))
     return rawest._replace(changed_by=max(origin.changed_by for origin in origins))
 
 
@@ -154,36 +155,28 @@ class _Trace:
                 needs_all_rows = node in self.senders and (facts.depends_on_order or not facts.passes_fields)
                 views[node] = View(node, own, so_far, needs_all_rows)
         whole = merged([view.own for view in views.values()])
-        hidden = {node: self._hidden(node, route, whole) for node, route in self._behind_functions.items()}
-        return replace(
-            whole,
-            views=tuple(views.values()),
-            cells=self._cells(whole),
-            hidden={node: cells for node, cells in hidden.items() if cells},
-        )
+        return replace(whole, views=tuple(views.values()), cells=self._cells(whole), hidden=dict(self._hidden(whole)))
 
-    def _hidden(self, node: str, route: _Route, whole: FieldUses) -> HiddenCells | None:
-        """Return the cells that the source would convert for a node if no function were in the way; None if none."""
+    def _hidden(self, whole: FieldUses) -> Iterator[tuple[str, HiddenCells]]:
+        """Yield each node for which the source would convert some cells if no function were in the way."""
         source: Any = self.source
-        origin = source._cell_origin("", whole) if isinstance(source, GivesTexts) else None
-        if origin is None or origin.value_of is None or whole.is_table:
-            return None
-        facts = self._facts[node]
-        reads = [(expression, use) for reader, expression, use, _ in self._reads if reader == node]
-        needs = merged([FieldUses({name: use}) for read in reads for name, use in uses_of_cells(*read)])
-        uses = {name: use for name, use in needs.by_name.items() if needs.needs_values(name)}
-        uses = {name: use for name, use in uses.items() if not whole.needs_values(name)}
-        calculated = {name for name, use in uses.items() if Use.CALCULATED in use}
-        if not facts.passes_fields:  # only its results count, and they are the same but for an order
-            uses = {name: use for name, use in uses.items() if Use.ORDERED in use and name not in calculated}
-            calculated = set()
-        wanted: dict[str, Use] | None = uses
-        if facts.sends == "rows" and not route.reshaped_by:
-            wanted = facts.picks and dict.fromkeys(facts.picks.values(), Use.NONE)
-        if wanted == {}:
-            return None
-        function = route.changed_by or route.seen_by
-        return HiddenCells(source.name, function, calculated, wanted, whole.needs_values, origin.value_of)
+        value_of = source._cell_converter() if isinstance(source, GivesTexts) else None
+        if value_of is None or whole.is_table:
+            return
+        for node, route in self._behind_functions.items():
+            facts = self._facts[node]
+            reads = [(expression, use) for reader, expression, use, _ in self._reads if reader == node]
+            own = merged([FieldUses({name: use}) for read in reads for name, use in uses_of_cells(*read)])
+            unmet = {name for name in own.by_name if own.needs_values(name) and not whole.needs_values(name)}
+            calculated = {name for name in unmet if Use.CALCULATED in own.of(name)}
+            wanted: dict[str, Use] | None = {name: own.of(name) for name in unmet}
+            if facts.sends == "rows" and not route.reshaped_by:  # it would have all columns guessed
+                wanted = None if facts.picks is None else dict.fromkeys(facts.picks.values(), Use.NONE)
+            elif not facts.passes_fields:  # its results show the type of a cell only if it orders them
+                wanted = {name: own.of(name) for name in unmet if Use.ORDERED in own.of(name)}
+            if calculated or wanted != {}:
+                function = route.changed_by or route.seen_by
+                yield node, HiddenCells(source.name, function, calculated, wanted, whole.needs_values, value_of)
 
     def _cells(self, whole: FieldUses) -> dict[str, dict[str, CellOrigin]]:
         """Return by node the fields of its expressions that are cells of the source."""

@@ -176,8 +176,6 @@ class CellOrigin(NamedTuple):
     source: str
     has_empty_texts: bool
     """Whether rows have "" for an empty cell, instead of None."""
-    value_of: Callable[..., Any] | None
-    """If the source leaves the column as text: returns the number or time in a cell, or else the cell."""
     aggregated: Use = Use.NONE
     """What the node's aggregates do with the bare field."""
     changed_by: str = ""
@@ -196,4 +194,8 @@ class GivesTexts:
 
     def _cell_origin(self, name: str, uses: FieldUses) -> CellOrigin | None:
         """Return how rows hold the cells of a column; None if expressions shall take them as they are."""
+        return None
+
+    def _cell_converter(self) -> Callable[[str, Use], Any] | None:
+        """Return the function that gives a single cell its value, if the uses decide which columns stay text."""
         return None

@@ -32,7 +32,7 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, named_time_of
-from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts
+from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts, Use
 from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 
 Value = TypeVar("Value", default=Any)
@@ -298,8 +298,11 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         if isinstance(options.types, type) or self._keeps_text(name):  # the user has said what the cells are
             return None
         if options.types is None:
-            return CellOrigin(self.name, has_empty_texts=not uses.needs_missing(name), value_of=clear_value)
-        return CellOrigin(self.name, has_empty_texts=options.given_types is None, value_of=None)
+            return CellOrigin(self.name, has_empty_texts=not uses.needs_missing(name))
+        return CellOrigin(self.name, has_empty_texts=options.given_types is None)
+
+    def _cell_converter(self) -> Callable[[str, Use], Any] | None:
+        return clear_value if self._csv_options.types is None and not self._wants_texts else None
 
     def _why_rows(self, wanted: Wanted) -> str | None:
         """Return why this source must send rows although the graph wants batches as columns; None if it need not."""

@@ -135,7 +135,7 @@ class XLSX(RecordSource, GivesTexts):
     def _cell_origin(self, name: str, uses: FieldUses) -> CellOrigin | None:
         if isinstance(self.types, type) or name in (self._given_types or ()):  # the user has said what the cells are
             return None
-        return CellOrigin(self.name, has_empty_texts=self.types == "guess" and self._given_types is None, value_of=None)
+        return CellOrigin(self.name, has_empty_texts=self.types == "guess" and self._given_types is None)
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
         """Yield the rows of one workbook in batches. The caller drops the first `start`, which were sent before.
