@@ -54,7 +54,7 @@ class Plan:
         return "\n".join([*lines, *self.notes])
 
 
-def plan(old: BaseModel, new: BaseModel) -> Plan:
+def plan(old: Config, new: Config) -> Plan:
     """Return what would change if `new` replaced `old` in a run."""
     if set(fields_of(type(old))) != set(fields_of(type(new))):
         new_class, old_class = type(new).__name__, type(old).__name__
@@ -64,11 +64,8 @@ def plan(old: BaseModel, new: BaseModel) -> Plan:
             )
         )
     changes = (*_differences(old, new, prefix="", in_live_section=False), *_tuning_differences(old, new))
-    removed: dict[str, str] = {}  # the former source of each field that has fallen back to its default
-    override_notes: tuple[str, ...] = ()
-    if isinstance(old, Config) and isinstance(new, Config):
-        removed = removed_settings(old, new)
-        override_notes = overridden_in(new)  # a sentence for each value that has no effect
+    removed = removed_settings(old, new)  # the former source of each field that has fallen back to its default
+    override_notes = overridden_in(new)  # a sentence for each value that has no effect
     removal_notes = tuple(
         f"{name} is no longer set {where_from(source)}, so {_fallback(new, name)} is used"
         for name, source in removed.items()
@@ -78,10 +75,10 @@ def plan(old: BaseModel, new: BaseModel) -> Plan:
 
 
 def plan_change(make: Callable[[Config], Config], present: Config) -> tuple[Config, Plan]:
-    """Derive a new configuration by calling `make(present)`. Return the configuration to use, and the plan.
+    """Derive a new configuration by calling `make(present)`. Return that configuration, and the plan.
 
-    If `make` raises ConfigError, or the run cannot take the result, the configuration to use is still `present`, and
-    the plan has the reasons.
+    If `make` raises ConfigError, or the run cannot take the result, the plan has the reasons. The configuration to use
+    is then still `present`, whichever is returned.
     """
     try:
         new = make(present)
@@ -91,10 +88,7 @@ def plan_change(make: Callable[[Config], Config], present: Config) -> tuple[Conf
         new_class, old_class = type(new).__name__, type(present).__name__
         had = "without settings, not with" if isinstance(present, NoSettings) else f"with a {old_class}, not"
         return present, Plan(refused=(f"the run was started {had} a {new_class}; start it again to change this",))
-    planned = plan(present, new)
-    if planned.refused:
-        return present, planned
-    return new, planned
+    return new, plan(present, new)
 
 
 def describe_differences(old: Mapping[str, Any], new: Mapping[str, Any], prefix: str = "") -> Iterator[str]:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import re
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, get_args
@@ -202,9 +202,8 @@ def live_fields(model: type[BaseModel], environ: Mapping[str, str]) -> tuple[str
     return tuple(leaf.name for leaf in leaves(model) if leaf.live and leaf.name.partition(".")[0] not in overridden)
 
 
-def without_effect(model: type[BaseModel], set_fields: Iterable[str], environ: Mapping[str, str]) -> tuple[str, ...]:
+def without_effect(model: type[BaseModel], set_fields: Collection[str], environ: Mapping[str, str]) -> tuple[str, ...]:
     """Return a warning for each section that has a field in `set_fields`, but that `environ` overrides as a whole."""
-    set_fields = tuple(set_fields)
     return tuple(
         f"{name}: has no effect, because {' or '.join(overriders)} overrides it; remove that, and restart the run"
         for name, overriders in _overridden_sections(model, environ).items()

@@ -162,16 +162,12 @@ class History:
         original = number
         while original in restored_by_version:
             original = restored_by_version[original]
-        earlier = [
-            each.version for each in self.versions if each.version and each.version < original and each.was_in_force
-        ]
         # Leave out those that were rolled back, or with which the run failed.
-        candidates = [
-            each.version for each in self.versions if each.version in earlier and each.outcome in ("started", "applied")
-        ]
+        good = [each.version for each in self.versions if each.outcome in ("started", "applied")]
+        candidates = [version for version in good if version and version < original]
         if not candidates:
             raise ConfigError("rollback", (f"there is no version before version {original} to return to",))
-        return max(number for number in candidates if number is not None)
+        return max(candidates)
 
 
 def restore_version(present: Config, version: Version, old_config: Config | None) -> tuple[Config, tuple[str, ...]]:
@@ -234,11 +230,7 @@ def _values_from_journal(model: type[Config], version: Version) -> dict[str, Any
 
 def _is_inside_set_section(name: str, values: dict[str, Any]) -> bool:
     """Return whether `values` has one value, perhaps None, for a whole nested model that contains the field `name`."""
-    while "." in name:
-        name = name.rpartition(".")[0]
-        if name in values:
-            return True
-    return False
+    return any(name.startswith(f"{other}.") for other in values)
 
 
 def _set_at_run_time(version: Version, old_config: Config | None) -> set[str]:

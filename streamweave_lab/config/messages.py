@@ -17,13 +17,13 @@ from collections.abc import Callable, Container, Iterable, Mapping
 from difflib import get_close_matches
 from typing import Any
 
-from pydantic import BaseModel, SecretStr, ValidationError
+from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails
 
 from streamweave_lab.config.aliases import dotted_name
 from streamweave_lab.config.fields import Leaf, leaves
 from streamweave_lab.config.hints import value_hint
-from streamweave_lab.config.secrets import MASK
+from streamweave_lab.config.secrets import MASK, revealed
 from streamweave_lab.showing import show
 
 
@@ -122,9 +122,7 @@ def printable(name: str, limit: int = 100) -> str:
 def without_secrets(problems: tuple[str, ...], values: Mapping[str, Any], model: type[BaseModel]) -> tuple[str, ...]:
     """Mask the secrets among `values` in the sentences: a user's validator may have quoted one."""
     for leaf in leaves(model):
-        text = values.get(leaf.name)
-        if leaf.secret and isinstance(text, SecretStr):
-            text = text.get_secret_value()
+        text = revealed(values.get(leaf.name))
         if leaf.secret and isinstance(text, str) and text:
             # The second replacement is for the secret as `repr` escapes it, without the quotes.
             problems = tuple(

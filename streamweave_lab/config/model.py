@@ -298,11 +298,11 @@ def removed_settings(old: Config, new: Config) -> dict[str, str]:
     """
     if old._origin is None or new._origin is None or new._origin.read < old._origin.read:
         return {}  # one was made in code, or `new` was read first (`read` is a serial number)
-    new_places = new.provenance()
     old_places = {
         name: place for name, place in old.provenance().items() if place not in ("default", "code", "runtime")
     }
-    new_places = dict.fromkeys(tuned_values(old), "default") | new_places  # an argument that is not tuned has no place
+    # An argument that is not tuned has no place.
+    new_places = dict.fromkeys(tuned_values(old), "default") | new.provenance()
     return {name: place for name, place in old_places.items() if new_places.get(name) == "default"}
 
 

@@ -75,10 +75,11 @@ class Secrets:
 
 def same_value(one: Any, other: Any) -> bool:
     """Return whether two values are equal. A secret equals its bare text, which a plain model's default may be."""
-    return bool(_revealed(one) == _revealed(other))
+    return bool(revealed(one) == revealed(other))
 
 
-def _revealed(value: Any) -> Any:
+def revealed(value: Any) -> Any:
+    """Return the real value of a secret, and any other value as it is."""
     return value.get_secret_value() if isinstance(value, SecretStr | SecretBytes) else value
 
 

@@ -97,7 +97,7 @@ def in_file(values: Mapping[str, Any], leaf_by_name: dict[str, Leaf], aliases: M
         if leaf_by_name[name].secret and pointer in values and pointer not in leaf_by_name:
             path_text = layer.values.pop(pointer)
             if isinstance(path_text, str):
-                _read_secret(layer, name, path_text, path.parent, f"in {path.name}", has_value=name in layer.values)
+                _read_secret(layer, name, path_text, path.parent, f"in {path.name}")
             else:
                 layer.problems.append(f"{pointer}: must be a text, the path of a file, in {path.name}")
     return layer
@@ -230,8 +230,7 @@ def _read_variable(
         layer.put(leaf.name, _parse_variable(environ[variable], leaf), f"environment {variable}")
     pointer = f"{variable}_FILE"
     if leaf.secret and pointer in environ and pointer not in leaf_by_variable:
-        has_value = leaf.name in layer.values
-        _read_secret(layer, leaf.name, environ[pointer], Path(), f"by {pointer}", has_value=has_value)
+        _read_secret(layer, leaf.name, environ[pointer], Path(), f"by {pointer}")
 
 
 def _parse_variable(text: str, leaf: Leaf) -> Any:
@@ -276,13 +275,13 @@ def _misspelt_variables(environ: Mapping[str, str], leaf_by_variable: Mapping[st
 # --- Files of secrets ---
 
 
-def _read_secret(layer: Layer, name: str, path_text: str, base: Path, where: str, *, has_value: bool) -> None:
+def _read_secret(layer: Layer, name: str, path_text: str, base: Path, where: str) -> None:
     """Read the secret field `name` from the file `path_text` into `layer`, or add a problem there.
 
     A relative path starts at `base`. `where` names the source of the pointer, as "in a.toml" or "by X" do.
-    `has_value` says that this source has set the field already.
+    It is a problem too if this source has set the field already.
     """
-    if has_value:
+    if name in layer.values:
         layer.problems.append(f"{name}: is set both directly and as {name}_file, {where}; use only one of them")
         return
     path = base / path_text
@@ -305,11 +304,4 @@ def _is_surely_a_path(path_text: str, path: Path, base: Path) -> bool:
 def _read_credential(layer: Layer, name: str, folder: str | None) -> None:
     """Read the secret `name` from the `folder` in which systemd passes credentials, if it has such a file."""
     if folder and (Path(folder) / name).is_file():
-        _read_secret(
-            layer,
-            name,
-            str(Path(folder).absolute() / name),
-            Path(),
-            "by CREDENTIALS_DIRECTORY",
-            has_value=False,
-        )
+        _read_secret(layer, name, str(Path(folder).absolute() / name), Path(), "by CREDENTIALS_DIRECTORY")
