@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import dis
 from collections.abc import Collection, Iterable, Iterator
-from contextlib import suppress
 from itertools import takewhile
 from types import CodeType, FunctionType
 
@@ -20,6 +19,7 @@ from streamweave_lab.config.fields import leaves
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.tuning import is_tuning
 from streamweave_lab.graph.code.definitions import Definitions
+from streamweave_lab.graph.code.instructions import closure_of
 from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.fields.settings import TakesSettings, settings_of
 from streamweave_lab.graph.graph import Graph
@@ -120,9 +120,7 @@ def _captured_names(subjects: Iterable[object]) -> Iterator[str]:
         if isinstance(function, FunctionType):
             code = function.__code__
             values = {name: function.__globals__.get(name) for name in code.co_names}
-            for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
-                with suppress(ValueError):  # nothing was assigned yet
-                    values[name] = cell.cell_contents
+            values |= closure_of(function)
             for name, value in values.items():
                 if issubclass(type(value), Config):
                     yield from _attribute_chains(code, name)

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
 from itertools import islice
 from types import FunctionType
 from typing import Any
 
-from streamweave_lab.graph.code.instructions import instructions_of
+from streamweave_lab.graph.code.instructions import closure_of, instructions_of
 from streamweave_lab.graph.fields.declarations import Declaration
 from streamweave_lab.graph.fields.expressions import WHERE_SETTINGS_WORK, Expression
 from streamweave_lab.graph.fields.picking import expression_of
@@ -67,9 +66,7 @@ def _settings_in_variables(function: FunctionType) -> Iterator[Declaration]:
     candidates = [name for name in code.co_names if type(function.__globals__.get(name)) is Expression]
     # `co_names` also has the names of attributes, as in `config.rate`.
     values = [function.__globals__[name] for name in candidates if name in instructions_of(code).globals]
-    for cell in function.__closure__ or ():
-        with suppress(ValueError):  # nothing was assigned yet
-            values.append(cell.cell_contents)
+    values += closure_of(function).values()
     for value in values:
         if type(value) is Expression:
             yield from value._settings

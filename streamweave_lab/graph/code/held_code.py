@@ -134,10 +134,9 @@ def _describe_container(container: Any, held_code: list[Any], depth: int) -> obj
         # The outermost container may hold its functions in pairs, such as (condition, name).
         is_nested_sequence = is_outermost and type(element) in (list, tuple)
         if callable(element) or is_nested_sequence or _is_package_dataclass(element):
-            key_text = plain_text(key)
             description = describe_code(element, held_code, depth - 1)
             if description is not None:
-                descriptions.append((key_text, description))
+                descriptions.append((plain_text(key), description))
     return descriptions or None
 
 

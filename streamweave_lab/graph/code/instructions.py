@@ -15,8 +15,9 @@ import inspect
 import sys
 from bisect import bisect_left
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import lru_cache
-from types import CodeType
+from types import CodeType, FunctionType
 from typing import Any, NamedTuple
 
 from streamweave_lab.graph.code.values import digest, plain_text
@@ -111,6 +112,15 @@ def with_inner(code: CodeType) -> Iterator[CodeType]:
     for each in code.co_consts:
         if isinstance(each, CodeType):
             yield from with_inner(each)
+
+
+def closure_of(function: FunctionType) -> dict[str, Any]:
+    """Return the values in a function's closure, by the names of their variables."""
+    values = {}
+    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+        with suppress(ValueError):  # nothing was assigned yet
+            values[name] = cell.cell_contents
+    return values
 
 
 def _normalised_steps(code: CodeType) -> Iterator[_Step]:

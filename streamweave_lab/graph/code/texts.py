@@ -6,13 +6,12 @@ A source of files uses them as a hint at which columns the functions read, as in
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
 from itertools import islice
 from types import FunctionType
 from typing import Any
 
 from streamweave_lab.graph.code.definitions import Definitions
-from streamweave_lab.graph.code.instructions import with_inner
+from streamweave_lab.graph.code.instructions import closure_of, with_inner
 from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.node import Node
 
@@ -34,9 +33,7 @@ def texts_in_functions(nodes: Iterable[Node]) -> frozenset[str]:
 def _values_visible_to(function: FunctionType) -> Iterator[Any]:
     yield from function.__defaults__ or ()
     yield from (function.__kwdefaults__ or {}).values()
-    for cell in function.__closure__ or ():
-        with suppress(ValueError):  # nothing was assigned yet
-            yield cell.cell_contents
+    yield from closure_of(function).values()
     for code in with_inner(function.__code__):  # also that of nested functions
         yield from code.co_consts
         yield from map(function.__globals__.get, code.co_names)

@@ -10,12 +10,11 @@ from __future__ import annotations
 import gc
 from collections import deque
 from collections.abc import Collection, Iterable
-from contextlib import suppress
 from types import FunctionType, MethodType
 from typing import Any
 
 from streamweave_lab.graph.code.definitions import Definitions
-from streamweave_lab.graph.code.instructions import instructions_of
+from streamweave_lab.graph.code.instructions import closure_of, instructions_of
 from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.code.read_definition import Definition
 from streamweave_lab.graph.node import Node
@@ -51,8 +50,6 @@ def classes_in(values: list[Any]) -> set[type]:
         }
         seen_ids.update(sample)
         values = gc.get_referents(*sample.values())  # the next level; this calls no code of the user's
-        if not values:
-            break
     return classes
 
 
@@ -89,7 +86,4 @@ def _data_of(definition: Definition) -> Collection[object]:
     if not isinstance(subject, FunctionType):
         return []
     data = [subject.__globals__.get(name) for name in instructions_of(subject.__code__).globals]
-    for cell in subject.__closure__ or ():
-        with suppress(ValueError):  # nothing was assigned yet
-            data.append(cell.cell_contents)
-    return [*data, *(subject.__defaults__ or ())]
+    return [*data, *closure_of(subject).values(), *(subject.__defaults__ or ())]

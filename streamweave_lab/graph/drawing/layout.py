@@ -194,12 +194,11 @@ def _split_into_hops(link: Link, cells: dict[str, Cell]) -> list[Hop]:
     return hops
 
 
-def _by_layer(cells: Iterable[Cell]) -> list[list[Cell]]:
+def _by_layer(cells: list[Cell]) -> list[list[Cell]]:
     """Return the cells of each layer, in the order given."""
-    layers: list[list[Cell]] = []
+    last_layer = max(cell.layer for cell in cells)
+    layers: list[list[Cell]] = [[] for _ in range(last_layer + 1)]
     for cell in cells:
-        while len(layers) <= cell.layer:
-            layers.append([])
         cell.row = len(layers[cell.layer])
         layers[cell.layer].append(cell)
     return layers
