@@ -204,17 +204,15 @@ class Recorder:
         # One sample without a change is not enough to be idle, because it may have fallen into a slow call.
         was_idle = self._is_idle
         self._is_idle = now - self._changed_at >= BEHIND_SECONDS
+        waited = now - self._written_at
         if self._is_idle:
             self._idle_status = status
+            next_sample_is_too_late = waited + BEHIND_SECONDS >= IDLE_SECONDS
         else:
             moments = _moment_entries(self._idle_status, status)
             self._add_entries([*(Entry.of(EVENT, event.at, event) for event in events), *moments], status.taken_at)
             self._last_activity = activity
             self._idle_status = None
-        waited = now - self._written_at
-        if self._is_idle:
-            next_sample_is_too_late = waited + BEHIND_SECONDS >= IDLE_SECONDS
-        else:
             next_sample_is_too_late = waited + pause > BEHIND_SECONDS
         if needs_write_now or next_sample_is_too_late or was_idle != self._is_idle:
             # Say how soon the next write is due, from which a reader can tell when a killed run died.

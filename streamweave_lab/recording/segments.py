@@ -60,12 +60,9 @@ class SegmentLog:
     def add(self, entries: Sequence[Entry]) -> None:
         """Append entries of the new run. Begin a new segment if they do not fit into the current one."""
         data = pack_entries(entries)
-        segment = self._current
-        if segment in self._sizes and self._sizes[segment] + len(data) > self._segment_bytes:
-            segment = segment._replace(number=segment.number + 1)
-            self._current = segment
-        self._storage.append(segment.name, data)
-        self._sizes[segment] = self._sizes.get(segment, 0) + len(data)
+        if self._current in self._sizes and self._sizes[self._current] + len(data) > self._segment_bytes:
+            self._current = self._current._replace(number=self._current.number + 1)
+        self._append(self._current, data)
 
     def is_untouched(self) -> bool:
         """Return whether this run has written its current segment, and nobody has changed it since.
@@ -125,10 +122,13 @@ class SegmentLog:
         )
         thinner = segments[0]._replace(level=segments[0].level + 1)
         if data:
-            self._storage.append(thinner.name, data)
-            self._sizes[thinner] = self._sizes.get(thinner, 0) + len(data)
+            self._append(thinner, data)
         for segment in segments:
             self._delete(segment)
+
+    def _append(self, segment: Segment, data: bytes) -> None:
+        self._storage.append(segment.name, data)
+        self._sizes[segment] = self._sizes.get(segment, 0) + len(data)
 
     def _delete(self, segment: Segment) -> None:
         self._storage.delete(segment.name)
