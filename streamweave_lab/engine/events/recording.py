@@ -135,8 +135,7 @@ class Recording:
         """
         if self._recorder is not None and self._writer is not None and not self._recorder.is_over:
             self._recorder.begin(writes=True)
-            first_write = self._writer.first
-            await self._wait_for(first_write, FIRST_SECONDS)
+            await self._wait_for(self._writer.first, FIRST_SECONDS)
             self.add_pending_events()
 
     def keep_recent(self) -> None:
@@ -206,10 +205,9 @@ class Recording:
         entries = self._recorder.recent()
         # A heartbeat is the entry that says whether and how the run ended.
         end = last_heartbeat(entries) or RunEnd("unknown")
-        number = 1  # its place among the runs in the store
-        if self._writer is not None and self._writer.number:  # 0 until the store has been read
-            number = self._writer.number
-        return RecordedRun(entries, replace(end, number=number))
+        # Its place among the runs in the store is 0 until the store has been read.
+        number = 0 if self._writer is None else self._writer.number
+        return RecordedRun(entries, replace(end, number=number or 1))
 
     def _ensure_recorder(self, run: _RunParts) -> Recorder:
         """Return the recorder. A new one gets the events so far, and all later ones. Call this with the lock."""

@@ -53,9 +53,7 @@ class RefusalExamples:
     def add(self, kind: ErrorKind, failures: Sequence[Failure[Any]]) -> None:
         """Keep the first failures of a node and kind, and after that one a second, because making texts is slow."""
         node, now = failures[0].node, self._clock.now()
-        samples = self._samples.get((node, kind))
-        if samples is None:
-            samples = _Samples(self._texts.traceback(failures[0].error))
+        samples = self._samples.get((node, kind)) or _Samples(self._texts.traceback(failures[0].error))
         if len(samples.examples) < EXAMPLES:
             wanted = EXAMPLES - len(samples.examples)
         elif now - samples.added_at >= 1.0:

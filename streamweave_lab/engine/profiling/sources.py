@@ -22,6 +22,7 @@ from streamweave_lab.engine.core.thread_stacks import stacks_of_threads
 from streamweave_lab.engine.profiling.stacks import LIBRARY, PACKAGE, SCHEDULER, USER, OwnerRules, Owners
 from streamweave_lab.graph.node import Node
 from streamweave_lab.installation import PACKAGE_FOLDER
+from streamweave_lab.tracebacks.debugger import running_shell
 
 _GENERATED_FILES = ("<string>", "<annotation>", "<attrs ", "<cattrs ", "<decorator-gen-", "<makefun-gen-")
 """How the file names of generated code begin, as that of dataclasses. They would tell the user nothing."""
@@ -47,10 +48,7 @@ def source_of(file: str) -> Source:
 
 def _cell_name(file: str) -> str | None:
     """Return a name such as "cell [3]" if IPython has compiled a cell under this file name; else None."""
-    get_ipython = getattr(sys.modules.get("IPython"), "get_ipython", None)
-    if get_ipython is None:
-        return None
-    compiler = getattr(get_ipython(), "compile", None)
+    compiler = getattr(running_shell(), "compile", None)
     format_code_name = getattr(compiler, "format_code_name", None)
     if format_code_name is None:
         return None

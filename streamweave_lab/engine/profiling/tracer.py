@@ -124,10 +124,9 @@ class Tracer:
             return None
         self._code_by_id[id(code)] = code
         thread = threading.get_ident()
-        trace = self._trace_by_thread.get(thread)
-        if trace is None:
-            trace = self._trace_by_thread[thread] = _ThreadTrace(self)
-        return trace.enter(frame, now)
+        if thread not in self._trace_by_thread:
+            self._trace_by_thread[thread] = _ThreadTrace(self)
+        return self._trace_by_thread[thread].enter(frame, now)
 
     def has_missed_the_node(self) -> bool:
         """Return whether the samples have lines of the user's, but the trace has not come to a frequent point yet."""

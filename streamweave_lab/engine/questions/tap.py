@@ -17,7 +17,7 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners, outputs_by_port
 from streamweave_lab.graph.batch import Batch, plain_times
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.items.redaction import show_item
+from streamweave_lab.graph.items.redaction import redact_item, show_item
 from streamweave_lab.showing import did_you_mean, show_text
 
 _SEARCHED_CHARACTERS = 100_000
@@ -62,14 +62,13 @@ class _Tap:
         self.has_enough: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Done when one port has `n` items; with `waits_for_all`, when all have."""
         self._waits_for_all = waits_for_all
-        self._graph = run.graph
         self._texts = ItemTexts(run.graph.redact, run.secrets)
 
     def redacted(self, port: str, item: Any) -> Any:
         """Return an item as the graph shows it. One that contains a secret becomes text with the secret masked."""
-        if self._graph.redact is show_item:  # the default, which shows each item as text
+        if self._texts.redact is show_item:  # the default, which shows each item as text
             return self._texts.item(port, item)
-        shown, secrets = self._graph.shown(port, item), self._texts.secrets
+        shown, secrets = redact_item(self._texts.redact, port, item), self._texts.secrets
         if not secrets.any:  # the run has no secrets
             return shown
         text = show_text(shown, _SEARCHED_CHARACTERS)

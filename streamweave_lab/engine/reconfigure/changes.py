@@ -234,9 +234,8 @@ class Changes:
 
     def _waits_for_resume(self, request: ConfigRequest) -> bool:
         """Return whether a request is a reload of files that has to wait until a pause ends."""
-        run = self._run
-        has_file = run.config is not None and bool(files_of(run.config))
-        return request.is_reload and has_file and run.lifecycle.state is State.PAUSED
+        has_file = bool(files_of(self._present_config()))
+        return request.is_reload and has_file and self._run.lifecycle.state is State.PAUSED
 
     def _repeat_at_resume(self, request: ConfigRequest, verify: float) -> None:
         """Carry out a request when the pause ends, in the name of its author. It replaces an earlier such request."""
@@ -462,14 +461,13 @@ class Changes:
 
     async def _add_to_history(self, version: Version, config: Config | None = None) -> None:
         """Add a version to the history, and to the journal if there is one. If that fails, the change continues."""
-        run = self._run
         write_to_journal = self.history.keeper
         self.history.put(version, config)
         if write_to_journal is None:
             return
         try:
             # An ended run may have no loop to wait on, and in virtual time a wait would move the clock.
-            if run.lifecycle.over or isinstance(self._clock, VirtualClock):
+            if self._run.lifecycle.over or isinstance(self._clock, VirtualClock):
                 write_to_journal(version)
             else:
                 await asyncio.to_thread(write_to_journal, version)

@@ -19,8 +19,6 @@ from streamweave_lab.showing import show
 
 def setting_problems(graph: Graph, config: Config) -> list[str]:
     """Return a sentence for each setting of a graph to which a configuration gives no value that it can use."""
-    if not graph._declarations:
-        return []
     if problems := list(_field_problems(graph, config)):
         return problems
     values = values_in(config, graph._declarations.values())

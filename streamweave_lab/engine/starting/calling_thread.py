@@ -122,18 +122,15 @@ def _raise(error: BaseException) -> None:
 def _running_loop_set_aside() -> Iterator[None]:
     """Hide this thread's running loop and task from asyncio, with the functions that it exports for other loops."""
     loop, task = asyncio._get_running_loop(), clean_ups.current_task()
-    if loop is None:
-        yield
-        return
     if task is not None:
-        asyncio._leave_task(loop, task)
+        asyncio._leave_task(task.get_loop(), task)
     asyncio._set_running_loop(None)
     try:
         yield
     finally:
         asyncio._set_running_loop(loop)
         if task is not None:
-            asyncio._enter_task(loop, task)
+            asyncio._enter_task(task.get_loop(), task)
 
 
 class _CallersContextScheduler(Scheduler):

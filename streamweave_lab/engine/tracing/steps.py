@@ -161,8 +161,7 @@ class Recording:
         self.steps.append(step)
         for parent in step.parents:
             parent.children.append(step)
-            if parent.is_cut:
-                step.is_cut = True
+            step.is_cut |= parent.is_cut
         return step
 
     def count_links(self, node: str, count: int) -> None:
