@@ -27,6 +27,8 @@ class BaseWidget(anywidget.AnyWidget):
 
     _id = traitlets.Unicode().tag(sync=True)
     """The widget's `model_id`, which anywidget does not tell the page."""
+    _text: str
+    """The widget's `repr`, which a subclass sets. It never changes, so a saved notebook does not depend on timing."""
 
     def __init__(self, **traits: Any) -> None:
         model_id = uuid4().hex
@@ -40,6 +42,9 @@ class BaseWidget(anywidget.AnyWidget):
         deliver_messages_early(_deliver_early)
         super().__init__(model_id=model_id, _id=model_id, **traits)
         _WIDGETS[model_id] = self
+
+    def __repr__(self) -> str:
+        return self._text
 
     @property
     def _is_dismissed(self) -> bool:

@@ -142,7 +142,7 @@ class Console(BaseWidget):
         self._timer: asyncio.TimerHandle | None = None
         """The next read. It is None until a page has shown the console, and never again after that."""
         self._loop = _loop_for(run)
-        self._text = f"console of run {run.name!r}"
+        self._text = f"<console of run {run.name!r}>"
         super().__init__(topology=frames.topology(status, getattr(run, "url", None)), **self._feed.everything(status))
         self._connect_to(run)
         RUNS_WITH_CONSOLES.add(run)  # so the engine knows that the user is shown the run's losses
@@ -161,9 +161,6 @@ class Console(BaseWidget):
         self._controls = None if self._loop is None else Controls(run, self._loop, self.send)
         self._services = [make(run, self._loop, self._send_to_pages) for make in _SERVICES]
         self._services += [make(run, self._loop, self._send_to_pages, self._feed) for make in _SERVICES_WITH_FEED]
-
-    def __repr__(self) -> str:
-        return f"<{self._text}>"
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, Any], dict[str, Any]]:
         data: dict[str, Any] = {"text/plain": repr(self), "text/html": static_view(self.status())}

@@ -155,9 +155,6 @@ class Chart(SinkWidget):
         file.write_text(page_of(self._name, figure_json, drawing, trouble_html(self._origin)), encoding="utf-8")
         return file
 
-    def __repr__(self) -> str:
-        return self._text
-
     def picture(self) -> str:
         """Return what the chart shows now as HTML without scripts. Can be called from any thread."""
         with self._drawing_lock:

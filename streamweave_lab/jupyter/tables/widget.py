@@ -69,9 +69,6 @@ class TableWidget(SinkWidget, Table):
             last={} if final_page is None else final,
         )
 
-    def __repr__(self) -> str:
-        return self._text
-
     def picture(self) -> str:
         """Return the present rows as HTML, for a saved notebook. Can be called from any thread."""
         return self._as_html(self.last or self._slow_answer or self._read(self._query, ended=False))

@@ -75,9 +75,6 @@ class TracePicture(BaseWidget):
         file.write_text(page, encoding="utf-8", errors="backslashreplace")
         return file
 
-    def __repr__(self) -> str:
-        return self._text
-
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, Any], dict[str, Any]]:
         data: dict[str, Any] = {"text/plain": self._text, "text/html": self._still}
         if in_kernel():
