@@ -67,29 +67,26 @@ class Viewers:
     """The pages that watch one console. Safe to use from any thread."""
 
     def __init__(self) -> None:
-        self._visible_until: dict[str, float] = {}
-        """For each visible page, until when it counts as watching."""
-        self._chosen: dict[str, frozenset[str]] = {}
-        """For each page, the nodes that its user has selected."""
+        self._visible: dict[str, tuple[float, frozenset[str]]] = {}
+        """For each visible page: until when it counts as watching, and the nodes that its user has selected."""
 
     def note(self, page: str, visible: bool, now: float, nodes: Iterable[str] = ()) -> bool:
         """Note whether a page is visible, and the nodes chosen there. Return True if it is the first that watches."""
         before = self.watching(now)
-        self._chosen[page] = frozenset(nodes)
         if visible:
-            self._visible_until[page] = now + LEASE_SECONDS
+            self._visible[page] = now + LEASE_SECONDS, frozenset(nodes)
         else:
-            self._visible_until.pop(page, None)
+            self._visible.pop(page, None)
         return visible and not before
 
     def chosen(self, now: float) -> frozenset[str]:
         """Return the nodes that are chosen on the pages that watch."""
-        pages = [page for page, until in tuple(self._visible_until.items()) if until > now]
-        return frozenset().union(*(self._chosen[page] for page in pages))
+        selections = [nodes for until, nodes in tuple(self._visible.values()) if until > now]
+        return frozenset().union(*selections)
 
     def watching(self, now: float) -> bool:
         """Return whether any page watches."""
-        return any(until > now for until in tuple(self._visible_until.values()))
+        return any(until > now for until, _nodes in tuple(self._visible.values()))
 
 
 class _NewEvents:

@@ -124,11 +124,10 @@ class DrawerService:
         if self._run is None:
             return
         status = self._run.status()
-        nodes = status.nodes
         self._last_splits = splits_of(status)
-        self._last_refusals = {node.name: node.refusals for node in nodes}
+        self._last_refusals = {node.name: node.refusals for node in status.nodes}
         if self._insight is not None and hasattr(self._run, "graph"):
-            for node in nodes:
+            for node in status.nodes:
                 with suppress(Exception):  # the drawer then says that they are not known
                     self._settings[node.name] = self._insight.ask(SettingsQuestion(node.name)).result(timeout=0)
         if last := self.updates():

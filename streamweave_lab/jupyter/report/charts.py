@@ -7,7 +7,6 @@ about once a second; those of earlier runs of the same graph are drawn before th
 from __future__ import annotations
 
 import json
-from importlib.resources import files
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
@@ -16,6 +15,7 @@ from bokeh.models import ColumnDataSource, DatetimeTickFormatter, HoverTool, Num
 from bokeh.models.annotations.labels import Label
 from bokeh.plotting import figure
 
+from streamweave_lab.jupyter.assets import bokeh_library
 from streamweave_lab.jupyter.report.markup import Html, note, tag
 from streamweave_lab.jupyter.report.series import Series, joined, series_of
 from streamweave_lab.status.document import Status, item_count
@@ -48,7 +48,7 @@ def charts(status: Status, frames: Sequence[bytes], earlier: Sequence[KeptRun] =
         wide = "wide" if i < len(over_time) else ""
         placeholders.append(tag("figure", tag("figcaption", title), tag("div", id=f"chart-{i}"), class_=wide))
         bokeh_items.append({**json_item(chart), "target_id": f"chart-{i}"})
-    library = files("bokeh").joinpath("server", "static", "js", "bokeh.min.js").read_text(encoding="utf-8")
+    library = bokeh_library().decode()
     data = json.dumps(bokeh_items).replace("<", "\\u003c")  # "</script>" in a name must not end the script
     gaps = "A gap in the lines is a restart. " if earlier else ""
     hint = f"{gaps}An upright line marks a change of the settings. Click a name to hide its line."

@@ -133,9 +133,7 @@ def failures(status: Status) -> list[Html]:
         if node.restarts:
             parts.append(tag("p", f"{node.name} was restarted {how_many(node.restarts, 'time')}."))
         parts += _refusals(node)
-    if not parts:
-        return [note("No item was refused, and the latest events have no error.")]
-    return parts
+    return parts or [note("No item was refused, and the latest events have no error.")]
 
 
 def _failure(event: EventStatus) -> Html:

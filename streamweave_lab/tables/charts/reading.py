@@ -202,7 +202,7 @@ def _identities(items: list[Any], plan: Plan, column: Column) -> list[Any]:
     These come from the unredacted item, because `redact` may make two keys alike; they are never shown. If a later
     node has dropped the field `start`, the series and the time serve instead. A row without those replaces no other.
     """
-    timed = plan.x is not None and plan.scale == "time"
+    timed = plan.scale == "time"
     series_and_times = list(zip(*map(column, (*plan.by, plan.x)), strict=True)) if plan.x and timed else None
     identities = []
     for place, values in enumerate(map(values_of, items)):
