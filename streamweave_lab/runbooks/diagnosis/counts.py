@@ -199,15 +199,14 @@ def _find_rise(observed: Observations, run: PastRun, name: str, count: Callable[
     readings = [_reading(status, name, count) for status in (*run.moments, run.last)]
     oldest, newest = readings[0], readings[-1]
     increases = [_Increase(before, after) for before, after in pairwise(readings) if after.counted > before.counted]
-    if oldest.counted and oldest.total:  # it grew before the oldest sample that is still kept
+    early_growth = oldest.counted if oldest.total else 0  # before the oldest sample that is still kept
+    is_single_item = early_growth + sum(after.counted - before.counted for before, after in increases) == 1
+    if early_growth and not increases:
+        # Only a last resort: that time may span weeks, and its share would hide what happens now.
         at_start = _Reading(run.last.started_at or 0.0, counted=0, total=0)
-        increases.insert(0, _Increase(at_start, oldest))
+        increases = [_Increase(at_start, oldest)]
     if not increases:
         return None
-    is_single_item = sum(after.counted - before.counted for before, after in increases) == 1
-    if len(increases) > 1 and increases[0].before.total == 0 and increases[0].after is oldest:
-        # Drop the increase that was inserted above. It may span weeks, and its share would hide what happens now.
-        increases = increases[1:]
     before, first = increases[0]
     last = increases[-1].after
 

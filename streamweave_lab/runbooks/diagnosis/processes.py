@@ -131,9 +131,10 @@ def _silent_but_alive(observed: Observations, last: RunEnd) -> Iterator[Finding]
 
 def _before_this_run(observed: Observations, running: RunEnd) -> Iterator[Finding]:
     """Yield how the processes before the running one ended. A loop is over once it has clearly outlived them."""
-    series = _latest_series(observed.ends[:-1])
-    if not series:
+    earlier = observed.ends[:-1]
+    if not earlier:
         return
+    series = _latest_series(earlier)
     # The first of a series may have run well for a long time, so its lifetime is left out.
     lifetimes = [(end.heard_at or 0.0) - (end.started_at or 0.0) for end in series[1:]]
     seen_at = observed.now if observed.is_alive else running.heard_at or 0.0
@@ -148,8 +149,6 @@ def _before_this_run(observed: Observations, running: RunEnd) -> Iterator[Findin
 
 def _latest_series(ends: Sequence[RunEnd]) -> list[RunEnd]:
     """Return the latest ends, oldest first, that are of the same kind as the last and within `LOOP_SECONDS` of it."""
-    if not ends:
-        return []
     last = ends[-1]
 
     def belongs(end: RunEnd) -> bool:
