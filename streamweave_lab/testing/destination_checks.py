@@ -19,7 +19,6 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
-from threading import Thread
 from types import FrameType, FunctionType
 from typing import Any, NamedTuple
 
@@ -30,7 +29,7 @@ from streamweave_lab.showing import how_many, show
 from streamweave_lab.state.outages import may_pass
 from streamweave_lab.state.store import EncodedState
 from streamweave_lab.testing.drive import Drive
-from streamweave_lab.threads import outcome_of
+from streamweave_lab.threads import in_thread, outcome_of
 
 _BATCHES = 3
 """Into how many commits the items are divided."""
@@ -383,8 +382,7 @@ def _hang_as_stale_writer(number: int, line: _Line | None, trial: _Trial) -> Non
 
     def hang(at: _Line | None) -> None:
         if at == line and not successor:
-            successor.append(Future())
-            Thread(target=outcome_of, args=(run_successor, successor[0]), daemon=True).start()
+            successor.append(in_thread(run_successor, "successor of a stale writer"))
             # Within a write, do not wait for ever: the successor may need a lock that the stale writer holds.
             wait(successor, timeout=None if at is None else _HANG_SECONDS)
 

@@ -13,8 +13,9 @@ would between batches. `node.holds` is the number of items that a node has taken
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from copy import deepcopy
-from itertools import groupby, zip_longest
+from itertools import groupby, pairwise, zip_longest
 from math import inf
 from operator import attrgetter
 from random import Random
@@ -217,9 +218,7 @@ class _Check:
         self._require(left == len(self.rows), f"{len(self.rows)} items came, but {left} left")
 
     def _new_drive(self) -> Drive:
-        drive = Drive(self.node, self.config)
-        drive.sleep(0.0)
-        return drive
+        return Drive(self.node, self.config).sleep(0.0)
 
     def _play(self, drive: Drive, script: Iterable[_Entry], items_fed: int = 0) -> None:
         """Feed a script to the node. `items_fed` is how many items it has had before."""
@@ -249,10 +248,8 @@ class _Check:
             cuts = list(range(len(self.rows)))
         # The engine's own way to put watermarks between items.
         watermarker = Watermarker(attrgetter("time") if timed else None, self.lag, granularity)
-        ends = sorted({*(cut + 1 for cut in cuts), len(self.rows)})
-        for begin, end in zip([0, *ends], ends, strict=False):
-            if end <= begin:
-                continue
+        bounds = {0, *(cut + 1 for cut in cuts), len(self.rows)}
+        for begin, end in pairwise(sorted(bounds)):
             for entry in watermarker.stamp(self.rows[begin:end]):
                 if isinstance(entry, Batch):
                     for port, group in groupby(entry.items, attrgetter("port")):
@@ -338,12 +335,10 @@ class _Copies:
         """Copy a value, unless it cannot be copied or does not equal its copy."""
         if type(value) in IMMUTABLE_TYPES:
             return
-        try:
+        with suppress(Exception):  # such as an open file, or an array, whose comparison has no single answer
             copy = deepcopy(value)
             if copy == value:
                 self._copied.append((value, copy))
-        except Exception:  # noqa: S110 - such as an open file, or an array, whose comparison has no single answer
-            pass
 
     def change(self) -> str:
         """Return how the first changed value has changed, or "" if none has."""
