@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -74,12 +75,11 @@ def example(graph: str, epoch: int = 1) -> Checkpoint:
 
 
 def _empty_at_first(make_store: MakeStore, graph: str) -> None:
-    store = make_store()
-    _require_equal(store.latest(graph), None, "latest() of a graph without checkpoints")
-    _require_equal(store.list(graph), (), "list() of a graph without checkpoints")
-    _require_raises(lambda: store.read(graph, 1), "read() of a missing checkpoint")
-    require(store.verify(graph, 1) != (), "verify() of a missing checkpoint must say that it is missing")
-    store.close()
+    with closing(make_store()) as store:
+        _require_equal(store.latest(graph), None, "latest() of a graph without checkpoints")
+        _require_equal(store.list(graph), (), "list() of a graph without checkpoints")
+        _require_raises(lambda: store.read(graph, 1), "read() of a missing checkpoint")
+        require(store.verify(graph, 1) != (), "verify() of a missing checkpoint must say that it is missing")
 
 
 def _returns_what_was_written(make_store: MakeStore, graph: str) -> None:
@@ -97,36 +97,34 @@ def _returns_what_was_written(make_store: MakeStore, graph: str) -> None:
 
 
 def _ids_only_grow(make_store: MakeStore, graph: str) -> None:
-    store = make_store()
-    ids = [store.write(example(graph)).id for _ in range(3)]
-    store.prune(graph, 1)
-    store.close()
-    store = make_store()
-    ids += [store.write(example(other)).id for other in (graph, f"{graph}2")]
-    ids.append(store.write(replace(example(graph), id=ids[-1] + 10)).id)  # a caller may choose a higher id itself
-    ids.append(store.write(example(graph)).id)
-    require(ids[0] > 0, f"the first id is {ids[0]}; it must be at least 1")
-    require(ids == sorted(set(ids)), f"ids must grow, also after pruning and reopening; they were {ids}")
-    _require_raises(lambda: store.write(replace(example(graph), id=ids[-1])), "write() with an id that is already used")
-    store.close()
+    with closing(make_store()) as store:
+        ids = [store.write(example(graph)).id for _ in range(3)]
+        store.prune(graph, 1)
+    with closing(make_store()) as store:
+        ids += [store.write(example(other)).id for other in (graph, f"{graph}2")]
+        ids.append(store.write(replace(example(graph), id=ids[-1] + 10)).id)  # a caller may choose a higher id itself
+        ids.append(store.write(example(graph)).id)
+        require(ids[0] > 0, f"the first id is {ids[0]}; it must be at least 1")
+        require(ids == sorted(set(ids)), f"ids must grow, also after pruning and reopening; they were {ids}")
+        _require_raises(
+            lambda: store.write(replace(example(graph), id=ids[-1])), "write() with an id that is already used"
+        )
 
 
 def _lists_newest_first(make_store: MakeStore, graph: str) -> None:
-    store = make_store()
-    infos = [store.write(example(graph, epoch)) for epoch in (1, 2, 3)]
-    _require_equal(store.list(graph), tuple(reversed(infos)), "list()")
-    store.close()
+    with closing(make_store()) as store:
+        infos = [store.write(example(graph, epoch)) for epoch in (1, 2, 3)]
+        _require_equal(store.list(graph), tuple(reversed(infos)), "list()")
 
 
 def _prunes_old_ones(make_store: MakeStore, graph: str) -> None:
-    store = make_store()
-    ids = [store.write(example(graph)).id for _ in range(5)]
-    _require_equal(sorted(store.prune(graph, 2)), ids[:3], "the result of prune(keep=2)")
-    _require_equal([info.id for info in store.list(graph)], [ids[4], ids[3]], "the list of ids after prune(keep=2)")
-    _require_raises(lambda: store.read(graph, ids[0]), "read() of a pruned checkpoint")
-    _require_equal(store.prune(graph, 2), (), "the result of a second prune(keep=2)")
-    _require_raises(lambda: store.prune(graph, 0), "prune(keep=0)", ValueError)
-    store.close()
+    with closing(make_store()) as store:
+        ids = [store.write(example(graph)).id for _ in range(5)]
+        _require_equal(sorted(store.prune(graph, 2)), ids[:3], "the result of prune(keep=2)")
+        _require_equal([info.id for info in store.list(graph)], [ids[4], ids[3]], "the list of ids after prune(keep=2)")
+        _require_raises(lambda: store.read(graph, ids[0]), "read() of a pruned checkpoint")
+        _require_equal(store.prune(graph, 2), (), "the result of a second prune(keep=2)")
+        _require_raises(lambda: store.prune(graph, 0), "prune(keep=0)", ValueError)
 
 
 def _separates_graphs(make_store: MakeStore, graph: str) -> None:
@@ -144,13 +142,12 @@ def _separates_graphs(make_store: MakeStore, graph: str) -> None:
 
 
 def _failed_write_leaves_nothing(make_store: MakeStore, graph: str) -> None:
-    store = make_store()
-    info = store.write(example(graph))
-    not_json = replace(example(graph), config={"not JSON": object()})
-    _require_raises(lambda: store.write(not_json), "write() of a configuration that is not JSON")
-    _require_equal([one.id for one in store.list(graph)], [info.id], "the list of ids after a failed write()")
-    require(store.write(example(graph)).id > info.id, "write() must work again after a failed one")
-    store.close()
+    with closing(make_store()) as store:
+        info = store.write(example(graph))
+        not_json = replace(example(graph), config={"not JSON": object()})
+        _require_raises(lambda: store.write(not_json), "write() of a configuration that is not JSON")
+        _require_equal([one.id for one in store.list(graph)], [info.id], "the list of ids after a failed write()")
+        require(store.write(example(graph)).id > info.id, "write() must work again after a failed one")
 
 
 def _two_writers_at_once(make_store: MakeStore, graph: str) -> None:
@@ -190,49 +187,48 @@ def _one_lease_at_a_time(make_store: MakeStore, graph: str) -> None:
 
 
 def _lease_of_a_dead_run(make_store: MakeStore, graph: str) -> None:
-    store = make_store()
-    is_alive = True
-    old = store.hold(graph, lambda: is_alive)  # the function tells the store whether the holder still lives
-    old.write(example(graph))
-    is_alive = False
-    new = store.hold(graph)
-    _require_raises(
-        lambda: old.write(example(graph, 2)), "write() by a lease that another run has taken over", StoreHeldError
-    )
-    new.write(example(graph, 3))
-    _require_equal(
-        [info.epoch for info in store.list(graph)], [3, 1], "the list of epochs after another run has taken over"
-    )
-    new.leave()
-    store.close()
+    with closing(make_store()) as store:
+        is_alive = True
+        old = store.hold(graph, lambda: is_alive)  # the function tells the store whether the holder still lives
+        old.write(example(graph))
+        is_alive = False
+        new = store.hold(graph)
+        _require_raises(
+            lambda: old.write(example(graph, 2)), "write() by a lease that another run has taken over", StoreHeldError
+        )
+        new.write(example(graph, 3))
+        _require_equal(
+            [info.epoch for info in store.list(graph)], [3, 1], "the list of epochs after another run has taken over"
+        )
+        new.leave()
 
 
 def _finds_damage(make_store: MakeStore, graph: str, name: str, damage: Damage) -> None:
     """Damage the newest of three checkpoints, and check that the store reports it and falls back to the second."""
-    store = make_store()
-    old, middle, new = (store.write(example(graph, epoch)).id for epoch in (1, 2, 3))
-    store.close()
+    with closing(make_store()) as store:
+        old, middle, new = (store.write(example(graph, epoch)).id for epoch in (1, 2, 3))
     damage(new)
-    store = make_store()
-    latest = store.latest(graph)
-    _require_equal(latest and latest.id, middle, f"{name}: the id of latest(), which must skip damaged checkpoints,")
-    skipped = latest.passed_over if latest else ()  # a text for each damaged checkpoint that was newer
-    require(
-        len(skipped) == 1 and str(new) in skipped[0],
-        f"{name}: latest() must name the damaged checkpoint in passed_over, which is {skipped}",
-    )
-    _require_raises(lambda: store.read(graph, new), f"{name}: read() of the damaged checkpoint")
-    require(store.verify(graph, new) != (), f"{name}: verify() must say what is damaged")
-    problems = {info.id: bool(info.problems) for info in store.list(graph)}
-    _require_equal(problems, {new: True, middle: False, old: False}, f"{name}: which ids have problems in list()")
-    _require_equal(
-        store.prune(graph, 1), (old,), f"{name}: the result of prune(keep=1), which counts undamaged ones only,"
-    )
-    newest = store.write(example(graph, 4)).id
-    require(newest > new, f"{name}: the id of a damaged checkpoint must not be used again")
-    deleted = tuple(sorted((new, middle), reverse=True))
-    _require_equal(store.prune(graph, 1), deleted, f"{name}: the result of prune(keep=1) after a newer checkpoint")
-    store.close()
+    with closing(make_store()) as store:
+        latest = store.latest(graph)
+        _require_equal(
+            latest and latest.id, middle, f"{name}: the id of latest(), which must skip damaged checkpoints,"
+        )
+        skipped = latest.passed_over if latest else ()  # a text for each damaged checkpoint that was newer
+        require(
+            len(skipped) == 1 and str(new) in skipped[0],
+            f"{name}: latest() must name the damaged checkpoint in passed_over, which is {skipped}",
+        )
+        _require_raises(lambda: store.read(graph, new), f"{name}: read() of the damaged checkpoint")
+        require(store.verify(graph, new) != (), f"{name}: verify() must say what is damaged")
+        problems = {info.id: bool(info.problems) for info in store.list(graph)}
+        _require_equal(problems, {new: True, middle: False, old: False}, f"{name}: which ids have problems in list()")
+        _require_equal(
+            store.prune(graph, 1), (old,), f"{name}: the result of prune(keep=1), which counts undamaged ones only,"
+        )
+        newest = store.write(example(graph, 4)).id
+        require(newest > new, f"{name}: the id of a damaged checkpoint must not be used again")
+        deleted = tuple(sorted((new, middle), reverse=True))
+        _require_equal(store.prune(graph, 1), deleted, f"{name}: the result of prune(keep=1) after a newer checkpoint")
 
 
 def _require_equal(actual: Any, expected: Any, what: str) -> None:
