@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from streamweave_lab.config.messages import short
-from streamweave_lab.config.secrets import MASK
+from streamweave_lab.config.secrets import with_masks
 from streamweave_lab.errors import ConfigError, user_failure
 from streamweave_lab.installation import PACKAGE, install_command, upgrade_advice
 from streamweave_lab.showing import show_error
@@ -119,10 +119,7 @@ def _migrate_once(
 
 def _mask_values(text: str, content: Any) -> str:
     """Return the message `text` with each string that occurs in a file's nested `content` masked, raw or escaped."""
-    # The longest first: masking the user "admin" would leave the end of the password "admin123".
-    for value in sorted(_strings_in(content), key=len, reverse=True):
-        text = text.replace(value, MASK).replace(repr(value)[1:-1], MASK)
-    return text
+    return with_masks(text, [form for value in _strings_in(content) for form in (value, repr(value)[1:-1])])
 
 
 def _strings_in(content: Any) -> list[str]:

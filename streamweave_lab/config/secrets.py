@@ -116,3 +116,12 @@ def _secrets_in(value: Any) -> Iterator[str | bytes]:
         case list() | tuple() | set() | frozenset():
             for inner in value:
                 yield from _secrets_in(inner)
+
+
+def with_masks(text: str, secrets: Iterable[str], shortest: int = 0) -> str:
+    """Return a text in which each of these secrets is masked, if it has at least `shortest` characters."""
+    # The longest first: masking the user "admin" would leave the end of the password "admin123".
+    for secret in sorted(secrets, key=len, reverse=True):
+        if len(secret) >= shortest:
+            text = text.replace(secret, MASK)
+    return text

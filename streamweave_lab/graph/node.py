@@ -537,14 +537,6 @@ class Step(Node, Inlet[I_contra], Outlet[O_co]):
     out: Out[O_co]
     error: Out[Failure[Any]]
 
-    def _head(self) -> In[Any]:
-        """Return the port to which `a >> step` connects."""
-        return self.in_
-
-    def _tail(self) -> Out[O_co]:
-        """Return the port from which `step >> b` connects."""
-        return self.out
-
 
 class Sink(Node, Inlet[I_contra]):
     """A node in which items leave the graph. Define `on_item`.
@@ -575,9 +567,6 @@ class Sink(Node, Inlet[I_contra]):
     def restart_from(self, kept: Any) -> Any:
         """Return the present state: what this run has written stays, and would not be written again."""
         return self.snapshot()
-
-    def _head(self) -> In[Any]:
-        return self.in_
 
     if not TYPE_CHECKING:  # only for the message; type checkers must go on refusing `sink >> …`
 

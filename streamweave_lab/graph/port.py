@@ -35,8 +35,8 @@ class Inlet(Generic[I_contra]):
     """The right side of `>>`: an input port, a Step or a Sink."""
 
     def _head(self) -> In[Any]:
-        """Return the port to which an edge leads."""
-        raise NotImplementedError
+        """Return the port to which an edge leads. For a node, that is `in_`."""
+        return self.in_  # type: ignore[attr-defined, no-any-return]  # ports override this
 
     if not TYPE_CHECKING:
 

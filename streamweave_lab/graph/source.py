@@ -205,10 +205,6 @@ class Source(Node, Outlet[O_co]):
         """
         return self._goes_back()
 
-    def _tail(self) -> Out[O_co]:
-        """Return the port from which `source >> b` connects."""
-        return self.out
-
 
 class AsyncSource(Source[O_co]):
     """A source whose items must be awaited. Define `stream` instead of `poll`.

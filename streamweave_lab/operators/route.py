@@ -84,10 +84,6 @@ class Route(Node, Inlet[T], TakesSettings, Generic[T]):
     def _bind_expressions(self, bind: Bind) -> None:
         self._predicates = {port: bound_function(predicate, bind) for port, predicate in self._predicates.items()}
 
-    def _head(self) -> In[Any]:
-        """Return the port to which `a >> route` connects."""
-        return self.in_
-
     if not TYPE_CHECKING:  # these only explain mistakes, which type checkers should still find
 
         def __rshift__(self, target: object) -> object:

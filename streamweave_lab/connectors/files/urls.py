@@ -23,7 +23,7 @@ from urllib.parse import unquote
 
 from pydantic import SecretStr
 
-from streamweave_lab.config.secrets import MASK
+from streamweave_lab.config.secrets import with_masks
 from streamweave_lab.connectors.files.compression import SIGNATURE_BYTES, compression_of, is_hidden
 from streamweave_lab.connectors.files.web.errors import DownloadError
 from streamweave_lab.connectors.files.web.pages import linked_files, refuse_web_page
@@ -293,10 +293,7 @@ class Url:
         in_url = [part for user in _USER_INFO.findall(self._text) for part in re.split("[:/@?#]", user)]
         in_url += [pair.split("=", 1)[-1] for _, query in _QUERY.findall(self._text) for pair in query[1:].split("&")]
         secrets = {*in_url, *map(unquote, in_url), *_strings_in(_revealed(self._options))}
-        for secret in sorted(secrets, key=len, reverse=True):
-            if len(secret) >= _SHORTEST_SECRET:
-                message = message.replace(secret, MASK)
-        return message
+        return with_masks(message, secrets, _SHORTEST_SECRET)
 
 
 def _list_path(system: Any, path: str, *, deep: bool) -> tuple[str, str, dict[str, Any]]:

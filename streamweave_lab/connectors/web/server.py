@@ -17,7 +17,7 @@ from urllib.parse import unquote_plus, urlsplit
 from pydantic import Field, SecretStr, field_validator, model_validator
 
 from streamweave_lab.config.model import live
-from streamweave_lab.config.secrets import MASK, Secrets
+from streamweave_lab.config.secrets import Secrets, with_masks
 from streamweave_lab.connector_base.server import Server
 from streamweave_lab.durations import seconds_if_duration
 
@@ -118,7 +118,4 @@ class WebServer(Server):
         query_values = re.findall("=([^&]+)", self.query.get_secret_value()) if self.query else []
         header_words = " ".join(self.request_headers().values()).split()
         words = [*query_values, *map(unquote_plus, query_values), *header_words]
-        for word in sorted(words, key=len, reverse=True):  # the longest first, because one may contain another
-            if len(word) >= _MIN_SECRET_LENGTH:
-                text = text.replace(word, MASK)
-        return text
+        return with_masks(text, words, _MIN_SECRET_LENGTH)

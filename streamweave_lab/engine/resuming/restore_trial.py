@@ -8,9 +8,8 @@ disturb the outside or the run that still works. For the others, only the migrat
 from __future__ import annotations
 
 import copy
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.config.model import Config
@@ -21,6 +20,7 @@ from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.facts import facts_of, has_own_code
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, configure_node
+from streamweave_lab.graph.outbox import Outbox
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.function_base import FunctionNode
 from streamweave_lab.state.committing import Committing
@@ -92,7 +92,7 @@ def opened_copy(node: Node, clock_time: float) -> Iterator[Node]:
     clock = VirtualClock()
     clock.move_to(clock_time)
     trial.clock = clock
-    trial._outbox = _Nowhere()
+    trial._outbox = _Nowhere()  # type: ignore[abstract]  # its empty methods are meant
     trial._emitted = {}  # where `emit` collects items for the outbox
     trial.opened()
     try:
@@ -101,31 +101,7 @@ def opened_copy(node: Node, clock_time: float) -> Iterator[Node]:
         trial.closed()
 
 
-class _Nowhere:
-    """Takes the place of the `Outbox`, through which a node talks to its run, and ignores everything."""
+class _Nowhere(Outbox):
+    """The outbox of a node without a run. It ignores everything, because the methods of the interface are empty."""
 
     rows_behind = False
-
-    def send(self, port: str, items: list[Any], times: list[float] | None) -> None:
-        """Ignore the items."""
-
-    def reject(self, item: Any, error: BaseException, time: float | None) -> None:
-        """Ignore the rejected item."""
-
-    def late(self, items: list[Any], times: list[float]) -> None:
-        """Ignore the late items."""
-
-    def tell(self, event: str, message: str, level: str) -> None:
-        """Ignore the event."""
-
-    def left_in_pipe(self, items: int) -> None:
-        """Count nothing, because only a run keeps an account of losses."""
-
-    def wake_at(self, when: float) -> None:
-        """Do not wake the node."""
-
-    def stop_input(self) -> None:
-        """Do nothing, because no input comes."""
-
-    def release_frontier(self, time: float, send_before: Callable[[], None]) -> None:
-        """Do nothing."""

@@ -9,13 +9,12 @@ from __future__ import annotations
 import dis
 from collections import defaultdict
 from collections.abc import Iterable
-from contextlib import suppress
 from functools import cached_property, lru_cache
 from itertools import pairwise
 from types import CodeType, FunctionType
 from typing import Any, Literal
 
-from streamweave_lab.graph.code.instructions import with_inner
+from streamweave_lab.graph.code.instructions import closure_of, with_inner
 from streamweave_lab.graph.first_names import first_names
 
 Use = Literal["sets", "reads", "reads of a base", "spells"]
@@ -66,9 +65,8 @@ class NameUses:
             self._self_names |= dict.fromkeys(with_inner(code), self_name)
             self._add_member(getattr(member, "__wrapped__", None))
             if is_new:  # a closure may refer to its own function
-                for cell in member.__closure__ or ():  # a decorator keeps the method there
-                    with suppress(ValueError):  # the cell is empty
-                        self._add_member(cell.cell_contents)
+                for value in closure_of(member).values():  # a decorator keeps the method there
+                    self._add_member(value)
 
 
 @lru_cache(maxsize=512)

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.code.definitions import fingerprint_of_function
-from streamweave_lab.graph.code.instructions import PYTHON, with_inner
+from streamweave_lab.graph.code.instructions import PYTHON, closure_of, with_inner
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.showing import show
@@ -228,7 +228,7 @@ def _describe_function(f: Any) -> tuple[str, str | None]:
             return show(f), None
         return type(f).__name__, None
     # The texts in its closure and defaults tell apart the functions of one factory, such as `by("city")`.
-    cells = [cell.cell_contents for cell in f.__closure__ or () if _has_value(cell)]
+    cells = closure_of(f).values()
     texts = {show(value) for value in (*cells, *(f.__defaults__ or ())) if isinstance(value, str)}
     name = _LAMBDA if f.__name__ == "<lambda>" else f.__name__
     if texts and name != _LAMBDA:
@@ -249,12 +249,3 @@ def _code_words(outer: CodeType) -> Iterator[str]:
             if step.opname in _OPERATORS:
                 yield step.argrepr or step.opname.partition("_")[2].lower()
         yield from (show(entry) for entry in code.co_consts if entry is not None and not isinstance(entry, CodeType))
-
-
-def _has_value(cell: Any) -> bool:
-    """Return whether a closure's cell has a value."""
-    try:
-        cell.cell_contents  # noqa: B018 - raises where nothing was assigned yet
-    except ValueError:
-        return False
-    return True
