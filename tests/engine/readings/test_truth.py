@@ -5,6 +5,7 @@ import json
 import re
 import threading
 import time
+import timeit
 from typing import Any
 
 import pytest
@@ -314,9 +315,9 @@ def test_a_node_that_blocks_the_loop_is_named_while_it_does_and_afterwards() -> 
 @pytest.mark.systems
 def test_a_node_that_lets_no_other_thread_run_is_named_too(row: bool, named: str) -> None:
     """As a regular expression does that goes through all possibilities: nobody can look while it blocks the loop."""
-    began = time.perf_counter()
-    sum(range(10**7))
-    enough = int(10**7 * 2.5 / (time.perf_counter() - began))
+    # Load during this measurement must not shorten the later call, so it takes the least processor time of several.
+    seconds = min(timeit.repeat(lambda: sum(range(10**6)), timer=time.thread_time, number=1, repeat=10))
+    enough = int(10**6 * 3 / seconds)
 
     async def main() -> str:
         greedy = Map[int, int]("greedy", lambda item: sum(range(enough)) if item == 5 else item)
