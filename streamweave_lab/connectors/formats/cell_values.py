@@ -92,7 +92,7 @@ class OptionError(ValueError):
 
 
 class DateFormatError(OptionError):
-    """A text is no date in the given format, or in a known one."""
+    """A text does not fit the given date format, or any known one."""
 
 
 class AmbiguousError(OptionError):

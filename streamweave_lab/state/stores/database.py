@@ -226,9 +226,9 @@ class TransactionalStore(OwnNames, ABC):  # OwnNames keeps a user's subclass fro
 
     # --- Each database in its own way ---
 
-    @abstractmethod
     def _lease(self, graph: str, alive: Callable[[], bool]) -> Lease:
-        """Return the lease on a graph, not yet taken."""
+        """Return the lease on a graph, not yet taken. A user's subclass may define `held` instead."""
+        raise NotImplementedError(f"{type(self).__name__} must define held()")
 
     @abstractmethod
     def _reading(self) -> AbstractContextManager[Database]:
