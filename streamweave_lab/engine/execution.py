@@ -19,6 +19,7 @@ import copy
 from collections.abc import AsyncIterator, Callable, Sequence
 from concurrent.futures import Future
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from functools import partial
 from typing import Any, NoReturn, cast
 from weakref import finalize, proxy, ref
@@ -51,6 +52,7 @@ from streamweave_lab.engine.execution_parts import (
     CheckpointResults,
     Draining,
     Ending,
+    Kept,
     Pausing,
     Reloads,
     Resume,
@@ -166,6 +168,14 @@ class Execution:
         """Whether the run has ended in a suspend without a store, so that a newer run takes its state from memory."""
         self.succession = Succession()
         """Knows the run that continues from the state of this one."""
+        self.keeps_work: Callable[[Execution, Callable[[Kept], None]], None] | None = None
+        """Keeps the state when the run fails, and then calls its second argument. None if no run could use it."""
+        self.taken_over: Any = None
+        """The Cut that an earlier run has handed over in memory. A failed run may have to go back to it."""
+        self.kept: Kept | None = None
+        """What a failed run has kept for a resume."""
+        self._end_as_failed: Callable[[Kept | None], None] | None = None
+        """Set from a failure until the end, while the state is being kept."""
         self._has_finished = False
         self._has_entered_end = False
         self._before_halt: list[Callable[[], object]] = []
@@ -379,11 +389,36 @@ class Execution:
         """
         if self._is_ending_or_over:
             return
-        self.failure = explain_failure(self, node, item, error, why)
-        self.end(State.FAILED, partial(add_failure_events, self, node, item, error))
+        core = self.core
+        stopped_at = core.by_name[node].stopped_at if node in core.by_name else None
+        if item is NO_ITEM and stopped_at is not None and stopped_at.error is error:  # an interrupt
+            item = stopped_at.item
+
+        def end(kept: Kept | None) -> None:
+            self._end_as_failed = None
+            if not self._is_ending_or_over:
+                self.kept = kept
+                self.failure = explain_failure(self, node, item, error, why)
+                self.end(State.FAILED, partial(add_failure_events, self, node, item, error))
+
+        if self.keeps_work is None or not core.sources_open or issubclass(type(error), AbandonedError):
+            end(None)
+            return
+        self._end_as_failed = end
+        if not core.halted:  # the failure is not one of a node's work
+            core.fail(node, error)
+        self.keeps_work(self, end)
+
+    def discard_kept(self) -> None:
+        """Count what a failed run has kept as dropped, because a newer run has begun without it."""
+        self.core.drop_left(unkept=True)
+        self.losses = read_losses(self.core)
+        self.dropped = by_the_end(self.losses)
 
     def abandon(self, why: str = "its event loop ended") -> None:
         """Fail a run that was still active when its event loop or the program ended, and report that on stderr."""
+        if self._end_as_failed is not None:
+            self._end_as_failed(None)
         if self._is_ending_or_over:
             return
         unfinished = [source for source in self.core.sources if not source.finished]
@@ -419,7 +454,7 @@ class Execution:
 
     @property
     def _is_ending_or_over(self) -> bool:
-        return self._has_entered_end or self.lifecycle.over
+        return self._has_entered_end or self.lifecycle.over or self._end_as_failed is not None
 
     def _halt(self) -> None:
         """Give no node another turn, and drop the items that are left."""
@@ -431,7 +466,9 @@ class Execution:
         last = self.last_checkpoint
         must_be_saved = self.is_suspend_requested or self.core.keeps_open or is_shard
         is_saved = self.is_handed_over or (last is not None and last.committed)
-        self.core.halt(unkept=must_be_saved and not is_saved)
+        self.core.halt(unkept=must_be_saved and not is_saved, kept=None if self.kept is None else self.kept.snapshots)
+        if self.kept is not None:
+            self.kept = replace(self.kept, snapshots=None)  # they may be large
 
     def _account(self) -> None:
         """Count the losses, note the time, and act on the last facts of the core."""

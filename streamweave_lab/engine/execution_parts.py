@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar, Protocol
+from typing import TYPE_CHECKING, ClassVar, Literal, Protocol
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.reports import Drained
@@ -54,6 +54,17 @@ class Resume:
     """A sentence for each newer checkpoint that is damaged."""
     reason: str = ""
     """Why the state was saved, such as "drain" or "end"."""
+
+
+@dataclass(frozen=True)
+class Kept:
+    """What a failed run has left for a resume, as the event run.kept tells it."""
+
+    code: Literal["item", "earlier", "nothing"]
+    """Where a resume continues: at the failed item, from an earlier state, or nowhere."""
+    message: str
+    snapshots: Mapping[str, NodeSnapshot] | None = None
+    """The state at the failed item, if that was kept."""
 
 
 class CheckpointResults(Protocol):

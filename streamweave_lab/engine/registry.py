@@ -17,6 +17,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.ended_run import EndedRun
 from streamweave_lab.engine.events.abandoned import describe_progress, report_abandoned, set_exit_code
+from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.replacing.succession import HandedOverState
 from streamweave_lab.errors import AbandonedError
@@ -76,10 +77,16 @@ def handed_over_state(name: str) -> HandedOverState:
     return _RUNS[name].handed_over if name in _RUNS else HandedOverState()
 
 
+def holder_for(execution: Execution) -> HandedOverState | None:
+    """Return the holder in which a run can leave its state; None if it is not one of `start`, or long replaced."""
+    is_listed = any(isinstance(run, LocalRun) and run.execution is execution for run in active_runs())
+    return _RUNS[execution.name].handed_over if is_listed else None
+
+
 def enter(run: BaseRun, handed_over: HandedOverState | None = None) -> BaseRun | None:
     """Make `run` the run of its name. Return the run that it replaces, if there is one.
 
-    Without `handed_over`, state that was handed over and not used is forgotten.
+    Without `handed_over`, what earlier runs have left in memory is forgotten.
     """
     _register_exit()
     earlier = _RUNS.get(run.name)

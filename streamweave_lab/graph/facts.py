@@ -81,6 +81,8 @@ class Facts(NamedTuple):
     """Whether a result may replace an earlier one of its key."""
     matches_keys: bool = False
     """Whether keys of equal value are one key whatever their types. Such a node is a `JoiningNode`."""
+    changes_in_place: bool = False
+    """Whether the user's code can change the node's state before it raises, so that a second try would repeat that."""
     lineage: Literal["item", "kept items", "joined windows", "windows", "running", "key", "unknown"] = "unknown"
     """Of which items a result is made. `engine/tracing/lineage.py` has the rule for each kind."""
 

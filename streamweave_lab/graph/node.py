@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.config.model import Config, NoSettings
 from streamweave_lab.durations import Duration, seconds_above_zero
-from streamweave_lab.errors import CallTimeoutError, GraphError, NotRunningError, StateError, user_failure
+from streamweave_lab.errors import CallTimeoutError, GraphError, NotRunningError, StateError
 from streamweave_lab.graph.batch import Batch, BehindTime, Failure, behind
 from streamweave_lab.graph.checks.plain_attributes import plain_attributes
 from streamweave_lab.graph.checks.user_functions import ignored_result_error
@@ -36,6 +36,7 @@ from streamweave_lab.graph.items.copying import (
     copy_containers,
     learn_array_types,
 )
+from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.outbox import Outbox
 from streamweave_lab.graph.own_names import keep_apart
 from streamweave_lab.graph.port import I_contra, In, Inlet, O_co, Out, Outlet
@@ -140,13 +141,13 @@ class Node(DeclaredPorts):
     def on_batch(self, port: str, batch: Batch) -> None:
         """Process the items of one batch. By default, call `on_item` or `on_<port>` for each of them."""
         handle_item = self.on_item if port == "in" else getattr(self, f"on_{port}")
-        times = batch.times or [None] * len(batch.items)  # type: ignore[list-item]  # None stands for no time
+        timed_items = with_times(self, batch.items, batch.times)
         # The loop assigns `self._item_time` itself, which saves a statement for each item.
-        for item, self._item_time in zip(batch.items, times, strict=True):
+        for item, self._item_time in timed_items:
             try:
                 if (answer := handle_item(item)) is not None:
                     raise ignored_result_error(self.kind, handle_item, answer)
-            except user_failure() as error:
+            except item_failure() as error:
                 type(self).reject(self, item, error, self._item_time)  # the node may have a port named reject
         self.flush()
 
@@ -227,6 +228,8 @@ class Node(DeclaredPorts):
         If nothing is connected there, the graph's `supervise` decides. By default the run fails. A list, dict or set
         that this node keeps in an attribute is copied, as in `emit`.
         """
+        if stopper_of(self).stops_at(item, error):
+            return
         # `_copy_if_kept` would remember today's attributes, and a node may get more before it first emits.
         kept = map(vars(self).get, container_attributes(vars(self), self._internal_attributes))
         self._outbox_for("reject").reject(copy_containers(item, kept), error, time)

@@ -25,6 +25,7 @@ from streamweave_lab.graph.facts import ANY_FIELD, Read
 from streamweave_lab.graph.fields.picking import is_named, live_picker
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_function
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.items.stopping import reject_each
 from streamweave_lab.graph.node import Node
 from streamweave_lab.showing import show
 
@@ -130,17 +131,16 @@ class FunctionNode(Node, TakesSettings):
         built_in = next(kind for kind in type(self).__mro__ if is_package_module(kind.__module__))
         self._checked_logic = refusing_coroutines(built_in.__name__, logic)
 
-    def _reject_failed(self, batch: Batch, failed: Failed) -> list[float] | None:
-        """Send the failed items of `batch` to the port `error`, and return the event times of the others."""
+    def _send_outcome(self, batch: Batch, out: list[Any], failed: Failed) -> None:
+        """Reject the failed items of `batch`, and send the results of the others as far as the node has come."""
         times = batch.times
-        for index, error in failed:
-            self.reject(batch.items[index], error, None if times is None else times[index])
-        if times is None:
-            return None
-        other_times = list(times)
-        for index, _ in reversed(failed):
-            del other_times[index]
-        return other_times
+        if failed:
+            reject_each(self, batch, failed)
+        if times is not None and len(out) < len(times):
+            times = list(times[: len(out) + len(failed)])
+            for index, _ in reversed(failed):
+                del times[index]
+        self.send("out", out, times)
 
 
 def _without_config(node_name: str, config_type: type[Config]) -> Callable[..., Any]:

@@ -34,6 +34,7 @@ from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names, expression_of, predicate_of
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.iterators import MOST_COLLECTED, too_many
+from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of, with_times
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra, O_co, T
@@ -143,11 +144,11 @@ class Map(Step[I_contra, O_co], FunctionNode):
     def on_batch(self, port: str, batch: Batch) -> None:
         """Call the function for each item, and send the results. With workers, the engine calls `logic` instead."""
         f = self._logic if self._call_timeout is None else self._call_in_time
-        out, failed = call_each(f, batch.items)  # the results, and the (index, error) of each item that has none
+        # The results, and the (index, error) of each item that has none.
+        out, failed = call_each(f, each_item(self, batch.items, batch.times), stopper_of(self).stops_at)
         if out and type(out[0]) is CoroutineType:  # the function should have been awaited
             out, failed = self._without_coroutines(out, dict(failed))
-        times = self._reject_failed(batch, failed) if failed else batch.times  # the times of the good items
-        self.send("out", out, times)
+        self._send_outcome(batch, out, failed)
 
     @property
     def _can_time_out(self) -> bool:
@@ -268,12 +269,12 @@ class Filter(Step[T, T], FunctionNode, TakesColumns):
             return
         f, unchecked = self._checked_logic, self._logic
         out: list[Any] = []
-        for item in batch.items:
+        for item in each_item(self, batch.items, None):
             try:
                 if f(item):
                     out.append(item)
                 f = unchecked
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error)
         self.send("out", out, None)
 
@@ -281,13 +282,13 @@ class Filter(Step[T, T], FunctionNode, TakesColumns):
         f, unchecked = self._checked_logic, self._logic
         out: list[Any] = []
         out_times: list[float] = []
-        for item, time in zip(items, times, strict=True):
+        for item, time in with_times(self, items, times):
             try:
                 if f(item):
                     out.append(item)
                     out_times.append(time)
                 f = unchecked
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, time)
         self.send("out", out, out_times)
 
@@ -338,7 +339,7 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
             return
         f, unchecked = self._checked_logic, self._logic
         out: list[Any] = []
-        for item in batch.items:
+        for item in each_item(self, batch.items, None):
             try:
                 results = f(item)
                 if type(results) is not list and type(results) is not tuple:
@@ -350,7 +351,7 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
                         raise _too_many_results(self.name, results)
                 out += results
                 f = unchecked
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error)
         self.send("out", out, None)
 
@@ -358,7 +359,7 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
         f, unchecked = self._checked_logic, self._logic
         out: list[Any] = []
         out_times: list[float] = []
-        for item, time in zip(items, times, strict=True):
+        for item, time in with_times(self, items, times):
             try:
                 results = f(item)
                 if type(results) is not list and type(results) is not tuple:
@@ -370,16 +371,17 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
                 out += results
                 out_times += [time] * len(results)
                 f = unchecked
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, time)
         self.send("out", out, out_times)
 
     def _streaming(self, batch: Batch) -> Iterator[None]:
         """Send the results of each item, and yield after each result for a possible pause."""
         self.holds = len(batch)
-        for index, item in enumerate(batch.items):
-            self._item_time = time = batch.times[index] if batch.times else None
+        for item, time in with_times(self, batch.items, batch.times):
+            self._item_time = time
             is_paused = False
+            result = _NO_RESULT
             try:
                 results = self._checked_logic(item)
                 if type(results) in _NOT_LISTS:
@@ -389,13 +391,16 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
                     is_paused = True
                     yield
                     is_paused = False
-            except user_failure() as error:
+            except item_failure() as error:
                 if is_paused:  # the run has closed this work, which is no fault of the item
                     raise
+                if result is not _NO_RESULT:
+                    stopper_of(self).loop = None  # to continue at this item would send its first results again
                 self.reject(item, error, time)
             self.holds -= 1
 
 
+_NO_RESULT = object()
 _NOT_LISTS = frozenset((str, bytes, bytearray, dict, type(None)))
 """Types that nearly always mean one item, though most of them can be iterated."""
 

@@ -37,19 +37,25 @@ _MAX_TRACEBACK_CHARACTERS = 4000
 """Characters of a traceback that are sent, counted from its end."""
 
 
-def call_each(f: Callable[[Any], Any], items: Iterable[Any]) -> Outcome:
-    """Call `f` once for every item. Any exception makes the item fail, even SystemExit; only Ctrl-C is raised."""
+def call_each(
+    f: Callable[[Any], Any], items: Iterable[Any], stops_at: Callable[[Any, BaseException], bool] | None = None
+) -> Outcome:
+    """Call `f` once for every item. Any exception makes the item fail, even SystemExit; only Ctrl-C is raised.
+
+    `stops_at` is asked first. If it returns True for an item and its error, the calls end before that item.
+    """
     out: list[Any] = []
     failed: list[tuple[int, BaseException]] = []
     for item in items:
         try:
             out.append(f(item))
-        except KeyboardInterrupt:
-            raise
-        except StopIteration as error:  # an iterator would take this error for the end of its items
-            replacement = RuntimeError("the function raised StopIteration").with_traceback(error.__traceback__)
-            failed.append((len(out) + len(failed), replacement))
         except BaseException as error:
+            if stops_at is not None and stops_at(item, error):
+                break
+            if issubclass(type(error), KeyboardInterrupt):
+                raise
+            if issubclass(type(error), StopIteration):  # an iterator would take this error for the end of its items
+                error = RuntimeError("the function raised StopIteration").with_traceback(error.__traceback__)
             failed.append((len(out) + len(failed), error))
     return out, failed
 

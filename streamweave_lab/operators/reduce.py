@@ -14,7 +14,7 @@ that it was used. There are two such notes:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from typing import Any, Self, overload
 
@@ -22,12 +22,13 @@ from typing_extensions import TypeVar
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration
-from streamweave_lab.errors import GraphError, user_failure
+from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.settings import Bind
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.operators.contents.facts import Held
@@ -38,7 +39,7 @@ from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.values.copies import PIECE, copy_state, returns_copy
 from streamweave_lab.operators.values.sent_copies import SentCopies
 from streamweave_lab.operators.values.value_shapes import SCALARS
-from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.folds.folds import Fold, can_change
 from streamweave_lab.operators.windows.folds.reads import may_keep_items, reads_of
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.folds.several import combined, refuse_uncalled
@@ -149,6 +150,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
             columns=self._row_layout.names if self._row_layout else None,
             multiplies=False,
             lineage="running",
+            changes_in_place=self._fold.changes_in_place if self._fold else can_change(self._initial),
         )
 
     def _bind(self, config: Any) -> Callable[..., Any]:
@@ -179,17 +181,19 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         """Update the value of each item's key, and send the new values."""
         key_of = self._touching_keys(self._key or no_key)
         self._sent_copies.note_items(batch.items)
+        items = each_item(self, batch.items, batch.times)
         if self._row_maker:
-            out, failed = self._next_rows(self._row_maker, key_of, batch.items)
+            self._row_maker.learn(batch.items)  # it finds the columns and types of the rows from the very first item
+            out, failed = self._next_rows(self._row_maker, key_of, items)
         elif type(self._initial) in (int, float) and self._key_table.toucher() is None:
-            out, failed = self._next_numbers(key_of, batch.items)
+            out, failed = self._next_numbers(key_of, items)
         else:
-            out, failed = self._next_values(key_of, batch.items)
+            out, failed = self._next_values(key_of, items)
         if out and type(out[-1]) in NOT_VALUES:  # a function that returns coroutines does so for every item
             check_value(self, "f", out[-1])
-        self.send("out", out, self._reject_failed(batch, failed) if failed else batch.times)
+        self._send_outcome(batch, out, failed)
 
-    def _next_values(self, key_of: Callable[[Any], Any], items: list[Any]) -> tuple[list[Any], Failed]:
+    def _next_values(self, key_of: Callable[[Any], Any], items: Iterator[Any]) -> tuple[list[Any], Failed]:
         """Update the value of each item's key. Return the values to send, and the indexes and errors of failed items.
 
         A value that could change later is sent as a copy. Scalars, and short tuples of scalars, need none.
@@ -229,21 +233,21 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
                     if isinstance(value, tuple) and not hasattr(value, "__dict__"):  # such as a named tuple
                         last_tuple_type = type(value)
                 out.append(value)
-            except user_failure() as error:
-                failed.append((len(out) + len(failed), error))
+            except item_failure() as error:
+                if not stopper_of(self).stops_at(item, error):
+                    failed.append((len(out) + len(failed), error))
         return out, failed
 
-    def _next_numbers(self, key_of: Callable[[Any], Any], items: list[Any]) -> tuple[list[Any], Failed]:
+    def _next_numbers(self, key_of: Callable[[Any], Any], items: Iterator[Any]) -> tuple[list[Any], Failed]:
         """Do what `_next_values` does, with a shorter loop for counts and sums that need not touch their keys."""
         f, values = self._logic, self._values
         out: list[Any] = []
         failed: Failed = []
         last_scalar_type = type(self._initial)
-        remaining = iter(items)
         # The `try` is outside the item loop, for speed. After a failure, the loop continues with the next item.
         while True:
             try:
-                for item in remaining:
+                for item in items:
                     key = key_of(item)
                     try:
                         previous = values[key]
@@ -257,14 +261,16 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
                         else:
                             value = self._sent_copies.of(value)
                     out.append(value)
-            except user_failure() as error:
-                failed.append((len(out) + len(failed), error))
+            except item_failure() as error:
+                if not stopper_of(self).stops_at(item, error):
+                    failed.append((len(out) + len(failed), error))
             else:
                 return out, failed
 
-    def _next_rows(self, maker: RowMaker, key_of: Callable[[Any], Any], items: list[Any]) -> tuple[list[Any], Failed]:
+    def _next_rows(
+        self, maker: RowMaker, key_of: Callable[[Any], Any], items: Iterator[Any]
+    ) -> tuple[list[Any], Failed]:
         """Add each item to the folds of its key. Return rows with their results so far, and the failed items."""
-        maker.learn(items)  # it finds the columns and types of the rows from the very first item
         step = self._logic
         make_row = maker.make
         values = self._values
@@ -279,8 +285,9 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
                 accumulator = step(values.get(key) or self._first_values[key], item)
                 out.append(make_row(key, accumulator))
                 values[key] = accumulator
-            except user_failure() as error:
-                failed.append((len(out) + len(failed), error))
+            except item_failure() as error:
+                if not stopper_of(self).stops_at(item, error):
+                    failed.append((len(out) + len(failed), error))
         return out, failed
 
     # --- Checkpoints, shards and views of the state ---
@@ -339,10 +346,8 @@ class Accumulators(dict[Any, Any]):
     def __init__(self, initial: Any, *, shared: bool | None = None) -> None:
         super().__init__()
         self._initial = initial
-        # deepcopy returns the same object if nothing in it can change. Then all keys may share it.
-        if shared is None:
-            shared = deepcopy(initial) is initial
-        self.is_shared = shared
+        self.is_shared = not can_change(initial) if shared is None else shared
+        """Whether all keys have the same object at first."""
 
     def fresh(self) -> Self:
         """Return an empty dictionary with the same initial value."""

@@ -12,15 +12,15 @@ from inspect import Parameter
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic, overload
 
-from streamweave_lab.errors import GraphError, user_failure
+from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import is_named, predicate_of
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_function
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.items.stopping import each_item, item_failure, with_times
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import In, Inlet, Out, T, named_outputs
-from streamweave_lab.operators.clocked.delay import with_times
 from streamweave_lab.operators.function_base import NOT_VALUES, FunctionNode, check_value, refusing_coroutines
 from streamweave_lab.typehints import signature_of
 
@@ -111,14 +111,14 @@ class Route(Node, Inlet[T], TakesSettings, Generic[T]):
         f = refusing_coroutines(self.kind, predicate)
         accepted: list[Any] = []
         others: list[Any] = []
-        for item in batch.items:
+        for item in each_item(self, batch.items, None):
             try:
                 if f(item):
                     accepted.append(item)
                 else:
                     others.append(item)
                 f = predicate  # one item has passed the check for coroutines, and the others skip it
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error)
         return Batch(accepted), Batch(others)
 
@@ -131,7 +131,7 @@ class Route(Node, Inlet[T], TakesSettings, Generic[T]):
         others: list[Any] = []
         accepted_times: list[float] = []
         other_times: list[float] = []
-        for item, time in zip(items, times, strict=True):
+        for item, time in with_times(self, items, times):
             try:
                 if f(item):
                     accepted.append(item)
@@ -140,7 +140,7 @@ class Route(Node, Inlet[T], TakesSettings, Generic[T]):
                     others.append(item)
                     other_times.append(time)
                 f = predicate  # one item has passed the check for coroutines, and the others skip it
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, time)
         return Batch(accepted, accepted_times), Batch(others, other_times)
 
@@ -208,14 +208,14 @@ class Iterate(Step[T, T], FunctionNode):
         limit = self._limit
         # The values and their event times, by whether they have converged.
         results: dict[bool, tuple[list[Any], list[Any]]] = {True: ([], []), False: ([], [])}
-        for item, time in with_times(batch):
+        for item, time in with_times(self, batch.items, batch.times):
             try:
                 converged, value = repeat(item, f, until, limit)
                 if type(converged) in NOT_VALUES:  # a coroutine counts as true
                     check_value(self, "until", converged)  # raises
                 if type(value) is CoroutineType:
                     check_value(self, "f", value)
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, time)
             else:
                 values, value_times = results[bool(converged)]

@@ -17,11 +17,12 @@ from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic, cast, overload
 
 from streamweave_lab.durations import Duration
-from streamweave_lab.errors import NotRunningError, user_failure
+from streamweave_lab.errors import NotRunningError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.port import I_contra
 from streamweave_lab.operators.contents.facts import Held, Item
@@ -155,7 +156,7 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
                 self._key_table.set(None, batch.items[-1])
             return
         touch = self._key_table.toucher()  # notes a changed key for the next checkpoint; None if that saves all keys
-        for item in batch.items:
+        for item in each_item(self, batch.items, batch.times):
             try:
                 key = key_of(item)
                 if type(key) in NOT_VALUES:  # a coroutine or generator
@@ -163,7 +164,7 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
                 items[key] = item
                 if touch is not None:
                     touch(key)
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error)
 
     def made_with(self) -> dict[str, object]:
@@ -294,11 +295,11 @@ class ForEach(Sink[I_contra], FunctionNode):
         """Call the function for each item."""
         # Both call the user's function. The first also raises if that returns a coroutine.
         f, unchecked = self._checked_logic, self._logic
-        for index, item in enumerate(batch.items):
+        for index, item in enumerate(each_item(self, batch.items, batch.times)):
             try:
                 f(item)
                 f = unchecked  # one item has passed the check for coroutines, and the others skip it
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, batch.times[index] if batch.times else None)
 
     def work(self, item: Any) -> CoroutineType[Any, Any, Any]:

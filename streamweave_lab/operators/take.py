@@ -18,14 +18,14 @@ from random import Random
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
-from streamweave_lab.errors import GraphError, HoldFullError, user_failure
+from streamweave_lab.errors import GraphError, HoldFullError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.items.stopping import item_failure, with_times
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
-from streamweave_lab.operators.clocked.delay import with_times
 from streamweave_lab.operators.combining.holding import HoldingNode, check_at_least_one
 from streamweave_lab.operators.contents.facts import Fact, Held, Parts
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
@@ -129,7 +129,11 @@ class Sample(Step[T, T]):
             random = self._random.random
             chosen = [index for index in range(len(batch.items)) if random() < share]
         else:
-            chosen = [index for index, (item, time) in enumerate(with_times(batch)) if self._is_chosen(key, item, time)]
+            chosen = [
+                index
+                for index, (item, time) in enumerate(with_times(self, batch.items, batch.times))
+                if self._is_chosen(key, item, time)
+            ]
         times = [batch.times[index] for index in chosen] if batch.times else None
         self.send("out", [batch.items[index] for index in chosen], times)
 
@@ -140,7 +144,7 @@ class Sample(Step[T, T]):
             if type(key) in NOT_VALUES:
                 check_value(self, "key", key)
             text = f"{self._seed} {key!r}"
-        except user_failure() as error:
+        except item_failure() as error:
             self.reject(item, error, time)
             return False
         # Not hash(), which differs from process to process.
@@ -237,7 +241,7 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
             last_sent[key] = 0.0 if time is None else time
             if (touched := self._key_table.touched) is not None:
                 touched.add(key)  # so that the next checkpoint saves this key
-        except user_failure() as error:
+        except item_failure() as error:
             self.reject(item, error, time)
             return False
         return True
@@ -250,7 +254,7 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
         """Return the items that are not late, with their event times. With `within=math.inf`, none is late."""
         if not self._forever:
             return super()._on_time(batch, watermarks)
-        return with_times(batch)
+        return with_times(self, batch.items, batch.times)
 
     def _advance_to(self, reached: float) -> None:
         """Forget the keys of which no item from `reached` on can be a duplicate."""

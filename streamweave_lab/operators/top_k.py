@@ -10,12 +10,12 @@ from typing import Any, Generic, NamedTuple, overload
 from typing_extensions import TypeVar
 
 from streamweave_lab.durations import Duration
-from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import function_name
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, expression_of, may_be_mistaken_text, picker
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra
 from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
@@ -114,10 +114,10 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
         out: list[Ranking[Any, Any]] = []
         indexes: list[int] = []
         key_of = self._touching_keys(self._key)
-        for index, item in enumerate(batch.items):
+        for index, item in enumerate(each_item(self, batch.items, batch.times)):
             try:
                 ranking = self._enter(key_of(item), item)
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, batch.times[index] if batch.times else None)
                 continue
             if ranking is not None:

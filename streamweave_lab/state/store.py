@@ -22,7 +22,7 @@ from streamweave_lab.state.pieces import Pieces, is_shared
 FORMAT_VERSION = 1
 """The version of the layout in which checkpoints are written, and the newest that can be read."""
 
-Reason = Literal["start", "interval", "demand", "suspend", "drain", "end"]
+Reason = Literal["start", "interval", "demand", "suspend", "drain", "end", "failure"]
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,9 +18,10 @@ from math import inf
 from typing import Any
 
 from streamweave_lab.engine.core.event_time.downtime import AWAKE
-from streamweave_lab.engine.core.snapshots.capture import FINISHED, UNREAD
+from streamweave_lab.engine.core.snapshots.capture import FINISHED
 from streamweave_lab.engine.core.snapshots.code_marks import CODE
 from streamweave_lab.engine.core.snapshots.made_with import MARK
+from streamweave_lab.engine.core.snapshots.unread import UNREAD
 from streamweave_lab.status.shards.combined import RECEIVE
 
 Marks = dict[str, Any]

@@ -26,8 +26,8 @@ from streamweave_lab.cluster.moving.unread import UnreadByNode, is_batch_entry, 
 from streamweave_lab.cluster.plan.shard_graph import exchange_name
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.snapshots.capture import UNREAD
 from streamweave_lab.engine.core.snapshots.kept_counts import summed_counts
+from streamweave_lab.engine.core.snapshots.unread import UNREAD
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge

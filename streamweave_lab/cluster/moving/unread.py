@@ -25,7 +25,7 @@ from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.saved import SavedRun
 from streamweave_lab.cluster.plan.keys import shard_finder
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.snapshots.capture import UNREAD
+from streamweave_lab.engine.core.snapshots.unread import UNREAD
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.graph import Graph

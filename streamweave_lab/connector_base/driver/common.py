@@ -69,7 +69,7 @@ class Driver(ABC):
         """The connection to the run; None outside a run."""
         self._destination = destination
         self._size = size
-        self._waiting = WaitingRows(destination, lambda *failure: sink.reject(*failure))
+        self._waiting = WaitingRows(destination, sink)
         """The unwritten `rows`, numbered from `first` to before `end`, and the `held` items that are no rows yet."""
         self._outage = self._link.outage if self._link else Outage("sink", sink.name, show_error, sink.tell)
         """Counts failed attempts, chooses the pauses between them, and shows the user why the sink waits."""

@@ -9,19 +9,18 @@ destination later *refuses* its row in a write. For the second case the item is 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from itertools import zip_longest
 from math import inf
 from typing import Any
 from uuid import uuid4
 
 from streamweave_lab.connector_base.destination import Destination, Pending, optional_method
-from streamweave_lab.errors import AwayError, ServerError, user_failure
+from streamweave_lab.errors import AwayError, ServerError
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.items.stopping import each_item, item_failure
+from streamweave_lab.graph.node import Node
 from streamweave_lab.status.diagnosis.call_times import CallTimes
-
-Reject = Callable[[Any, BaseException, float | None], None]
-"""Sends an item to the port `error`. The arguments are the item, the error and the item's event time."""
 
 _ITEM_UNKNOWN = object()
 """Stands for the item of a row that was restored from a checkpoint, which saves only rows."""
@@ -30,9 +29,9 @@ _ITEM_UNKNOWN = object()
 class WaitingRows:
     """Numbered rows, and their items as long as the destination may refuse them."""
 
-    def __init__(self, destination: Destination, reject: Reject) -> None:
+    def __init__(self, destination: Destination, sink: Node) -> None:
         self._destination = destination
-        self._reject = reject
+        self._sink = sink
         self.can_refuse: bool = getattr(destination, "can_refuse", True)
         """Whether the destination may refuse single rows in a write."""
         self.writer = uuid4().hex
@@ -81,10 +80,10 @@ class WaitingRows:
         away_error = None
         if rows is None:  # there is no faster way, or it has declined this batch
             rows, rejected, away_error = self._convert_one_by_one(items, times)
+            done = len(rows) + len(rejected)
             if away_error is not None:
-                done = len(rows) + len(rejected)
                 self.held = list(zip_longest(items[done:], times[done:]))
-                items, times = items[:done], times[:done]
+            items, times = items[:done], times[:done]
             if rejected:
                 items = [item for index, item in enumerate(items) if index not in rejected]
                 times = [time for index, time in enumerate(times) if index not in rejected]
@@ -102,7 +101,7 @@ class WaitingRows:
         rows: list[Any] = []
         rejected: set[int] = set()
         row_for = self._destination.row
-        for item in items:
+        for item in each_item(self._sink, items, times):
             try:
                 if (row := row_for(item)) is None:
                     raise TypeError(f"{type(self._destination).__name__}.row must return the row, not None")
@@ -111,10 +110,10 @@ class WaitingRows:
                 return rows, rejected, error
             except ServerError:  # not the fault of the item, so the sink fails
                 raise
-            except user_failure() as error:
+            except item_failure() as error:
                 index = len(rows) + len(rejected)
                 rejected.add(index)
-                self._reject(item, error, times[index] if times else None)
+                self._sink.reject(item, error, times[index] if times else None)
         return rows, rejected, None
 
     def pending(self, max_rows: int | None = None, *, with_layout: bool = True) -> Pending:
@@ -141,13 +140,22 @@ class WaitingRows:
 
     def written(self, end: int, refused: Mapping[int, Exception]) -> None:
         """Note a write: forget the rows before number `end`, and reject those that are `refused`, by number."""
-        failures = [self._take_refused(number, refused[number]) for number in sorted(refused) if self.has(number)]
+        numbers = [number for number in sorted(refused) if self.has(number)]
+        are_items_known = self.can_refuse and all(
+            self._items[each - self.first] is not _ITEM_UNKNOWN for each in numbers
+        )
+        failures = [self._take_refused(number, refused[number]) for number in numbers]
         done = max(0, end - self.first)
         del self.rows[:done], self._items[:done], self._times[:done]
         self.first += done
         self.is_begun = True
-        for failure in failures:
-            self._reject(*failure)
+        items = [item for item, _, _ in failures]
+        # Only a real item can be given to the sink again after a resume.
+        remaining = (
+            each_item(self._sink, items, [time for _, _, time in failures]) if are_items_known and items else items
+        )
+        for item, (_, error, time) in zip(remaining, failures, strict=False):
+            self._sink.reject(item, error, time)
 
     def drop_from(self, number: int) -> None:
         """Forget the newest rows, from this number on."""

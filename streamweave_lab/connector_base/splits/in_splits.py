@@ -25,6 +25,7 @@ from streamweave_lab.connector_base.splits.progress import UNKNOWN, ShardProgres
 from streamweave_lab.connector_base.splits.split import Refused, Split, Steps
 from streamweave_lab.connector_base.splits.splits import MAX_LEAD_SECONDS, Splits
 from streamweave_lab.graph.items.event_time import event_times
+from streamweave_lab.graph.items.stopping import stopper_of
 from streamweave_lab.graph.on_columns import GivesColumns
 from streamweave_lab.graph.source import END, Poll, Source, Wait, ahead_of
 
@@ -114,6 +115,13 @@ class InSplits(Source[T]):
 
     def _take(self, splits: Splits, limit: int) -> list[T]:
         """Return the next items. Input that could not be decoded (a `Refused`) goes to the port `error` instead."""
+        if not splits.merge.is_clean and (stopper := stopper_of(self)).stops_at_errors:
+            # Stop before such input, so that a resume reads it again, with the options or the file corrected.
+            coming = splits.merge.coming(limit)
+            limit = next((index for index, each in enumerate(coming) if type(each) is Refused), limit)
+            if not limit:
+                stopper.stops_for(coming[0].raw, coming[0].error)
+                return []
         taken = splits.take(limit)
         self.position += len(taken)
         if self.backlog:

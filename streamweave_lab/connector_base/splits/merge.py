@@ -94,6 +94,10 @@ class Merge:
         items = self._pick_last(self._items)
         return items if type(items) is list else list(items)
 
+    def coming(self, limit: int) -> list[Any]:
+        """Return the rows that `take` would, without taking them."""
+        return [self._items[index] for index in self._order[self.sent : self.sent + limit]]
+
     def last_times(self) -> list[float] | None:
         """Return the event times of the items of the last `take`; None if some may have none."""
         return list(self._pick_last(self._times)) if self.is_clean else None

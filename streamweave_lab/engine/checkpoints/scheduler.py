@@ -347,10 +347,20 @@ class CheckpointScheduler:
         elif run.draining:
             reason = "drain"
         last = self._commit_last(Cut(run.name, run.core.epoch, reason, dict(run.core.final_snapshots), run.config))
-        if run.loop is None:
-            self._run_now(last)
-        else:
-            self._run_as_task(last, "last checkpoint")
+        self.run_soon(last, "last checkpoint")
+
+    async def save_only(self, cut: Cut) -> Checkpointed:
+        """Write the checkpoint of a failed run. The nodes are not told of it, so the one before stays usable."""
+        assert self._writer is not None  # noqa: S101 - the caller has checked it
+        async with self._writing:
+            try:
+                await self.commits.make_durable(cut.snapshots)
+                report = await self._save(cut)
+            except NodeError as failed:
+                raise failed.error from None
+        if report.committed:
+            self._record_result(self._writer, report)
+        return report
 
     async def _commit_last(self, cut: Cut) -> None:
         run, writer = self._run, self._writer
@@ -507,6 +517,13 @@ class CheckpointScheduler:
             )
 
     # --- With and without an event loop ---
+
+    def run_soon(self, work: Coroutine[None, None, None], name: str) -> None:
+        """Do `work` in a task of this name, or at once if the run has no event loop."""
+        if self._run.loop is None:
+            self._run_now(work)
+        else:
+            self._run_as_task(work, name)
 
     def _run_as_task(self, work: Coroutine[None, None, None], name: str) -> None:
         assert self._run.loop is not None  # noqa: S101 - the callers have checked it

@@ -37,6 +37,8 @@ class FactCollector:
         self.failed_frames = FailedFrames()
         self.halted = False
         """Whether the run has failed or was stopped, so that no node gets another turn."""
+        self.is_whole = True
+        """False once a failure has left a node in the middle of its work, so that its state cannot be kept."""
         self.runnable = 0
         """The nodes that may take a turn, with one bit for each."""
         self._in_turn = False
@@ -79,16 +81,25 @@ class FactCollector:
             self._add(refused)
 
     def fail(
-        self, node: str, error: BaseException, item: Any = NO_ITEM, why: str = "", *, interrupts: bool = False
+        self,
+        node: str,
+        error: BaseException,
+        item: Any = NO_ITEM,
+        why: str = "",
+        *,
+        interrupts: bool = False,
+        is_whole: bool = False,
     ) -> None:
         """Stop giving turns, because a node failed.
 
-        `why` says why supervision could not restart it. `interrupts` says that the error is Ctrl-C.
+        `why` says why supervision could not restart it. `interrupts` says that the error is Ctrl-C. With `is_whole`
+        the node goes on to the end of its present call, so the host must not act before that.
         """
+        self.is_whole &= is_whole
         if not self.halted:
             self.halted = True
             self.runnable = 0
-            self._add(RunFailed(node, error, item, why, interrupts), at_once=True)
+            self._add(RunFailed(node, error, item, why, interrupts), at_once=not is_whole)
 
     def fail_cancelled(self, node: str, error: BaseException, *, loop_is_closing: bool) -> None:
         """Fail because a node's work was cancelled from outside, perhaps because the event loop is closing."""

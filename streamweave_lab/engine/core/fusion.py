@@ -28,6 +28,7 @@ from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.thread_stacks import stacks_of_threads
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import has_own_code
+from streamweave_lab.graph.items.stopping import Stopper, each_item
 from streamweave_lab.operators.map import Filter, Map
 from streamweave_lab.operators.route import Route
 
@@ -147,7 +148,7 @@ class Chain:
             self.running = None
             self._fused_turns_left = 0
             failed = program.failed(error)  # (member, item, error); None if no member's function has raised it
-            if failed is None or isinstance(error, KeyboardInterrupt):
+            if failed is None or (isinstance(error, KeyboardInterrupt) and error is not Stopper.interrupt):
                 self._count(channel, n, ())
                 self._head.taken = n  # the core counts these items as lost, and blames `current`
                 core.current = self.members[failed[0] if failed else 0]
@@ -229,7 +230,8 @@ class Chain:
         self._count(channel, 1, self._paths[member])
         self._core.current = runner = self.members[member]
         runner.taken = 1  # the item counts as lost if `reject` fails the run
-        runner.reject(item, error, time)
+        for each in each_item(runner.node, [item], [time]):
+            runner.node.reject(each, error, time)
         runner.taken = 0
 
     def _found_quick(self) -> bool:

@@ -196,6 +196,7 @@ class Turns(Protocol):
     epoch: int  # of the newest barrier that the sources have sent
     paused: bool
     halted: bool  # whether the run has failed or was stopped
+    is_whole: bool  # whether no failure has left a node in the middle of its work
     needs_final_snapshots: bool  # whether nodes take a snapshot when they end
     awaited: Barrier  # the newest barrier that does not end the run
     suspension: Barrier | None  # the last barrier of a suspend, once it is sent
@@ -236,8 +237,10 @@ class Turns(Protocol):
     def refused(self, failure: Failure[Any], kind: ErrorKind, *, dropped: bool = False) -> None:
         """Count a rejected item."""
 
-    def fail(self, node: str, error: BaseException, item: Any = NO_ITEM, why: str = "") -> None:
-        """Fail the run."""
+    def fail(
+        self, node: str, error: BaseException, item: Any = NO_ITEM, why: str = "", *, is_whole: bool = False
+    ) -> None:
+        """Fail the run. With `is_whole`, no node is left in the middle of its work."""
 
     def fail_cancelled(self, node: str, error: BaseException, *, loop_is_closing: bool) -> None:
         """Fail the run because a node's work was cancelled."""

@@ -14,6 +14,7 @@ from functools import partial
 from itertools import islice
 from typing import Protocol
 
+from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.graph.node import Node
@@ -104,6 +105,23 @@ class LongWork:
             else:
                 break
         runner.marking = False
+
+    def finish(self, seconds: float) -> None:
+        """Work off the queue at once, because the run has halted. Raises: TimeoutError after `seconds`."""
+        runner = self._runner
+        until = SYSTEM_CLOCK.now() + seconds
+        self._is_running = True
+        while self._queue:
+            runner.defers_sends = False
+            step = self._queue[0]
+            if isinstance(step, Iterator):
+                if any(SYSTEM_CLOCK.now() > until for _ in step):
+                    raise TimeoutError(f"{runner.node.name} is still sending the results of an item")
+                self._queue.popleft()
+            else:
+                self._call(step)
+            runner.node.flush()
+        self._is_running = False
 
     def drop(self) -> None:
         """Drop the work but not the calls: a watermark or barrier that waited still has to pass."""

@@ -32,7 +32,8 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.runners.split_source import SplitsRunner
 from streamweave_lab.engine.core.runners.streaming import StreamingRunner
 from streamweave_lab.engine.core.runners.waiting_node import AsyncRetryRunner, WaitingRunner
-from streamweave_lab.engine.core.snapshots.capture import UNREAD, Restorable, capture, restore
+from streamweave_lab.engine.core.snapshots.capture import Restorable, capture, restore
+from streamweave_lab.engine.core.snapshots.unread import UNREAD
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
 from streamweave_lab.graph.source import AsyncSource, Source
@@ -168,7 +169,7 @@ def take_first_snapshots(core: Opened) -> dict[str, NodeSnapshot]:
 def first_snapshot(core: Opened, runner: NodeRunner) -> NodeSnapshot:
     """Return the snapshot of a node before its first turn.
 
-    If the node was moved here from another shard with items on their way to it, the snapshot still includes those.
+    If the node was restored with items on their way to it, the snapshot still includes those.
     """
     snapshot = capture(runner)
     restored = core.newest_snapshots.get(runner.node.name)

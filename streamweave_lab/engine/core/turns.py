@@ -17,7 +17,7 @@ A *drill* is a fault that a user causes on purpose.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import product
 from random import Random
 
@@ -41,8 +41,9 @@ from streamweave_lab.engine.core.interfaces import (
     IDLE,
     Fact,
     Host,
+    NodeSnapshot,
 )
-from streamweave_lab.engine.core.leftovers import leftovers
+from streamweave_lab.engine.core.leftovers import leftovers, not_kept
 from streamweave_lab.engine.core.opening import create_channel, create_runner
 from streamweave_lab.engine.core.recent_counters import Recent
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
@@ -91,6 +92,8 @@ class Core(BarrierTracker):
         self.opening: str | None = None
         """The node that is being opened."""
         self.sources_open = False
+        self.when_sources_open: Callable[[], None] | None = None
+        """Is called just before that, when the start can no longer be refused."""
         self.paused = False
         self.paused_at: float | None = None
         """The time of day at which the present pause began."""
@@ -186,6 +189,9 @@ class Core(BarrierTracker):
         if self.halted:
             return
         downtime.postpone_deadlines(self)  # those that came near or passed while the run was down
+        if (callback := self.when_sources_open) is not None:
+            self.when_sources_open = None
+            callback()
         self.sources_open = True
         self.withheld = 0
         for source in self.sources:
@@ -400,10 +406,11 @@ class Core(BarrierTracker):
                 runner.resumed()
         self.mark_changed(0)  # no further node has changed, but the host must be woken if there is work
 
-    def halt(self, *, unkept: bool = False) -> None:
+    def halt(self, *, unkept: bool = False, kept: Mapping[str, NodeSnapshot] | None = None) -> None:
         """Stop now: no node gets another turn. The items that are left count as dropped, on their edge or node.
 
-        `unkept` says that a suspend could not save its checkpoint. What the ended nodes held is then lost too.
+        `unkept` says that a suspend could not save its checkpoint. What the ended nodes held is then lost too. A failed
+        run may have `kept` snapshots with the items that are left. Those stay where they are, until `drop_left`.
         """
         self.halted = True
         self.runnable = 0
@@ -412,13 +419,22 @@ class Core(BarrierTracker):
         self.admission.cancel()
         self._account_all()
         now = self.clock.now()
-        for runner, cause, left in leftovers(self.runners, self.final_snapshots, unkept=unkept):
-            if left:
-                runner.drop(cause, left)
-            runner.close()
         for channel in self.channels:
             channel.holds_up = 0
             channel.account_blocked(now, is_sender_blocked=False)
+        if kept is None:
+            self.drop_left(unkept=unkept)
+        for runner, cause, left in () if kept is None else not_kept(self.runners, kept):
+            runner.drop(cause, left)
+        for runner in self.runners:
+            runner.close()
+
+    def drop_left(self, *, unkept: bool) -> None:
+        """Count the items that are left in a halted run as dropped, and empty its edges."""
+        for runner, cause, left in leftovers(self.runners, self.final_snapshots, unkept=unkept):
+            runner.drop(cause, left)
+            runner.stopper.given_back = []
+        for channel in self.channels:
             if channel.queue or channel.waiting:
                 channel.drop_all()
 

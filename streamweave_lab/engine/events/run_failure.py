@@ -46,11 +46,12 @@ def explain_failure(run: Execution, node: str, item: Any, error: BaseException, 
 
 
 def add_failure_events(run: Execution, node: str, item: Any, error: BaseException) -> None:
-    """Add the event node.failed if a node is to blame, and then run.failed."""
+    """Add the event node.failed if a node is to blame, run.kept if the run could keep anything, and run.failed."""
     assert run.failure is not None  # noqa: S101 - it is why the run has ended
     code = problem_code(error)
     if not node:
         message = str(error) if isinstance(error, StreamweaveError) else run.error_shown(error)
+        _add_kept_event(run)
         run.add_end_event("run.failed", message, "error", quotes=message, code=code)
         return
     if item is not NO_ITEM and node in run.core.by_name:
@@ -63,7 +64,13 @@ def add_failure_events(run: Execution, node: str, item: Any, error: BaseExceptio
     run.events.add(
         "node.failed", message, level="error", node=node, item=item, error=error, quotes=error_text, code=code
     )
+    _add_kept_event(run)
     run.add_end_event("run.failed", f"failed in {node}", "error", code=code)
+
+
+def _add_kept_event(run: Execution) -> None:
+    if run.kept is not None:
+        run.events.add("run.kept", run.kept.message, code=run.kept.code)
 
 
 def _item_text(graph: Graph, node: str, item: Any) -> str | None:

@@ -6,6 +6,8 @@ This lets a notebook's user edit a cell and go on. HandOver overrides steps of R
 2. `after_start` begins to suspend the earlier run, and prints one line under the cell about what continues.
 3. `end_earlier_runs` waits for the suspend, which leaves the last snapshots of all nodes (a Cut) in the registry.
 4. `find_resume` gives them to the new run, and `after_begin` removes them from the registry.
+
+A run that has failed has left its snapshots there by itself (`after_failure.py`), so only the last step remains.
 """
 
 from __future__ import annotations
@@ -19,10 +21,8 @@ from functools import partial
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine import registry
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.checkpoints.writer import Cut
-from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.replacing.live_state import check_sources, resume_from_memory, state_now, suspend_into
@@ -34,9 +34,9 @@ from streamweave_lab.engine.replacing.replace_run import (
     on_loop_of,
     until_begun,
 )
-from streamweave_lab.engine.replacing.succession import HandedOverState, Succession
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell, what_changed
 from streamweave_lab.engine.resuming.resume import CheckpointOptions
+from streamweave_lab.engine.resuming.waiting_items import correction_before_failure
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.threads import outcome_of
@@ -59,18 +59,16 @@ class HandOver(Replacing):
                 f"end; leave out one of the two"
             )
         super().__init__(graph, config, checkpointing, verb)
-        self._handed_over = registry.handed_over_state(graph.name)
-        """The registry's holder for the earlier run's state. Its `cut` is None until a run has suspended into it."""
+        self._cut: Cut | None = None
+        """The state that the run resumes from, once that is chosen."""
+        self._goes_back = ""
+        """Why the run does not continue where a failed one has stopped, and what that repeats."""
         self._start_has_returned: Future[None] = Future()
         """Done after `after_start`. A new run in another thread waits for this before it ends the earlier one."""
-        self._prepared_resume: Future[Resume] | None = None
+        self._prepared_resume: Future[Resume | None] | None = None
         """The outcome of preparing the handed-over state for the new graph, once the earlier run has ended."""
         self._printed_line = ""
         """The latest line that this start has printed under the cell."""
-
-    def register(self, run: LocalRun) -> None:
-        """Make `run` the run of its name. Handed-over state that no run has used yet is kept for it."""
-        registry.enter(run, self._handed_over)
 
     def after_start(self, run: LocalRun) -> None:
         """End the input of the earlier run now, so that the cell can say where the new one continues."""
@@ -85,16 +83,15 @@ class HandOver(Replacing):
 
     def find_resume(self, find_in_store: Callable[[], Resume | None]) -> Resume | None:
         """Return the state that an earlier run has left, if there is any. Raises: StateError."""
-        if self._handed_over.cut is None:
+        resume = self._resume_from_what_is_left() if self._prepared_resume is None else self._prepared_resume.result()
+        if resume is None:
             self._print_line(f"begins anew, because {self._why_anew()}")  # now, because a sink may refuse to begin anew
             return None
-        if self._prepared_resume is None:  # the state is left from a start that has failed
-            resume = self._resume_from(self._handed_over.cut)
-        else:
-            resume = self._prepared_resume.result()
-        if self._printed_line:
+        has_failed = self._cut is None or self._cut.reason != "suspend" or self._goes_back
+        if self._printed_line and not has_failed:
             return replace(resume, changed=self._printed_line)
-        return replace(resume, changed=what_changed(self.graph, resume.kept, resume.gone))
+        line = what_changed(self.graph, resume.kept, resume.gone)
+        return replace(resume, changed=f"goes back, because {self._goes_back}; {line}" if self._goes_back else line)
 
     def after_begin(self, run: LocalRun) -> None:
         """Say where `run` has begun, and let the views of the earlier run follow it."""
@@ -103,14 +100,12 @@ class HandOver(Replacing):
             return
         if resume is None:
             run.execution.events.add("run.began_anew", self._printed_line)
+            self._use_up_what_is_left(run)
             return
         self._print_line(resume.changed)
         self._warn_of_other_items(run, resume)
-        cut, succession = self._handed_over.take()
-        # This calls back the tables and charts of the earlier run. `blame` reports their errors as events.
-        succession.continued_by(run, blame=run.execution.events.blame)
-        if not run.core.sources_open:  # a sink may still refuse to begin
-            run.on_end(partial(_keep_if_unused, run.core, self._handed_over, cut, run.execution.succession))
+        run.execution.taken_over, self._cut = self._cut, None
+        self._use_up_what_is_left(run)
 
     # --- Before the earlier run ends ---
 
@@ -156,10 +151,9 @@ class HandOver(Replacing):
             if is_running_or_paused(earlier):
                 await self._try_and_suspend(self._require_hand_over_from(earlier))
             await self._wait_with_notice(run, earlier, earlier._until_over())
-        cut = self._handed_over.cut
-        if cut is None:
+        if self._handed_over.left is None:
             return "which has left no state"
-        prepare = partial(self._resume_from, cut)
+        prepare = self._resume_from_what_is_left
         if run.core.clock is SYSTEM_CLOCK:  # encoding a large state takes seconds, and must not block the loop
             self._prepared_resume = await asyncio.to_thread(outcome_of, prepare)
         else:  # virtual time
@@ -181,6 +175,20 @@ class HandOver(Replacing):
 
         return on_loop_of(earlier, suspend)
 
+    def _resume_from_what_is_left(self) -> Resume | None:
+        """Return how the graph continues from what the earlier run has left; None to begin anew. Raises: StateError."""
+        if (left := self._handed_over.left) is None:
+            return None
+        cut, earlier = left.cut, left.earlier
+        if earlier is not None and cut is None:
+            if earlier.harm and not self.checkpointing.allow_changed:
+                raise StateError(f"run {self.graph.name!r} cannot continue where it has failed: {earlier.refusal}")
+            cut, self._goes_back = earlier.cut, f"the earlier run could not keep its state, and {earlier.repeats}"
+        elif cut and earlier and not earlier.harm and (why := correction_before_failure(self.graph, cut.snapshots)):
+            cut, self._goes_back = earlier.cut, f"{why}, and {earlier.repeats}"
+        self._cut = cut
+        return None if cut is None else self._resume_from(cut)
+
     def _resume_from(self, cut: Cut) -> Resume:
         check_sources(self.graph, cut.snapshots)
         return resume_from_memory(cut, self.graph, self.config, allow_changed=self.checkpointing.allow_changed)
@@ -194,6 +202,8 @@ class HandOver(Replacing):
 
     def _why_anew(self) -> str:
         """Return why there is no state to resume from, as a clause."""
+        if self._goes_back:
+            return self._goes_back
         if self.previous is None:
             return "no run of this name has been started"
         previous = self.earlier[-1] if self.earlier else self.previous
@@ -207,9 +217,3 @@ class HandOver(Replacing):
             if entry.cause == "suspended":
                 return "the earlier run was suspended; pass its store= to continue it"
         return "the earlier run was stopped"
-
-
-def _keep_if_unused(core: Core, holder: HandedOverState, cut: Cut, succession: Succession) -> None:
-    """Keep the state for the next start, if the run that took it has ended before its first item."""
-    if not core.sources_open:
-        holder.keep(cut, succession)

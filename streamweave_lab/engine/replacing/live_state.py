@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import gc
 from collections import deque
-from collections.abc import Container
+from collections.abc import Container, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -26,10 +26,12 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.snapshots.capture import capture, with_marks
+from streamweave_lab.engine.core.snapshots.unread import UNREAD
+from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.drain import Suspend
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.replacing.succession import HandedOverState
+from streamweave_lab.engine.replacing.succession import HandedOverState, Left
 from streamweave_lab.engine.resuming.changed_config import config_differs
 from streamweave_lab.engine.resuming.resume import resume_from
 from streamweave_lab.errors import StateError, user_failure
@@ -39,7 +41,7 @@ from streamweave_lab.graph.items.copying import IMMUTABLE_TYPES
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.values.copies import at_once, copying_snapshot
+from streamweave_lab.operators.values.copies import at_once, copy_state, copying_snapshot
 from streamweave_lab.state.store import EncodedState
 
 EARLIER = "the earlier run"
@@ -73,12 +75,12 @@ def state_now(run: LocalRun) -> Cut:
         try:
             final = run.core.final_snapshots.get(name)  # only a node that has ended has one
             snapshots[name] = final or with_marks(runner, _copy_node_state(runner))  # adds the engine's notes
-            _note_output_place(runner, snapshots[name])
         except user_failure() as error:
             raise StateError(
                 f"{name}: its snapshot() fails in {EARLIER} ({run.execution.error_shown(error)}); correct "
                 f"{runner.node.kind}.snapshot, and start without resume="
             ) from error
+    note_output_places(run.core, snapshots)
     return Cut(run.name, run.core.epoch, "suspend", snapshots, run.config)
 
 
@@ -102,10 +104,9 @@ def suspend_into(holder: HandedOverState, run: LocalRun) -> dict[str, int]:
 
     def keep_last_snapshots() -> None:
         if execution.is_handed_over:  # the run has ended by this suspend, and not by a failure or a stop
-            for runner in core.runners:
-                _note_output_place(runner, snapshots[runner.node.name])
+            note_output_places(core, snapshots)
             # `succession` knows the run that continues from this one.
-            holder.keep(Cut(run.name, core.epoch, "suspend", snapshots, run.config), execution.succession)
+            holder.left = Left(Cut(run.name, core.epoch, "suspend", snapshots, run.config), execution.succession)
 
     core.needs_final_snapshots = True
     execution.events.replaced_by = f"replaced by a newer run of {run.name!r}"
@@ -114,9 +115,11 @@ def suspend_into(holder: HandedOverState, run: LocalRun) -> dict[str, int]:
     return {runner.node.name: runner.source.position for runner in core.sources}
 
 
-def _note_output_place(runner: NodeRunner, snapshot: NodeSnapshot) -> None:
-    if isinstance(runner, DestinationRunner):
-        snapshot.marks[_OUTPUT_PLACE] = runner.node._place_written_to()
+def note_output_places(core: Core, snapshots: Mapping[str, NodeSnapshot]) -> None:
+    """Note in the snapshot of each sink to which file or table it has written."""
+    for name, runner in core.by_name.items():
+        if isinstance(runner, DestinationRunner):
+            snapshots[name].marks[_OUTPUT_PLACE] = runner.node._place_written_to()
 
 
 def _writes_elsewhere(node: Node, kept: NodeSnapshot) -> bool:
@@ -158,12 +161,13 @@ def _encoded_or_live(name: str, kept: NodeSnapshot, node: Node | None) -> Encode
         return live
     # Encoding takes ten times as long as the rest. But a user's `restore` or `migrate` gets a decoded copy, because
     # it may change what it is given.
-    if users_hook(node, ("restore", "migrate")) is None and is_plain(kept.state):
+    has_own_restore = users_hook(node, ("restore", "migrate")) is not None
+    if not has_own_restore and is_plain(kept.state) and is_plain(kept.marks.get(UNREAD)):
         return live
     try:
         return encode_snapshot(name, replace(kept, pickled=kept.pickled and node.pickled_state))
     except UnkeptError:  # the codec cannot hold it
-        return live
+        return replace(live, whole=live.whole | {"state": copy_state(kept.state)}) if has_own_restore else live
 
 
 def is_plain(state: object) -> bool:

@@ -77,6 +77,8 @@ class Replacing:
         """The newest run of this name before the start, whether it has ended or not; None if there is none."""
         self.earlier = _active_runs_from(self.previous)
         """The runs that must end first, the newest first. There are several if one has not begun yet."""
+        self._handed_over = registry.handed_over_state(graph.name)
+        """Has what an earlier run has left in memory, once that run has ended."""
         self._trial_resume: Resume | None = None
         """The state that the trial has resumed from; None if the run would begin anew, or without a trial."""
         self._has_made_trial = False
@@ -100,8 +102,8 @@ class Replacing:
             raise
 
     def register(self, run: LocalRun) -> None:
-        """Make `run` the run of its name."""
-        registry.enter(run)
+        """Make `run` the run of its name. What earlier runs have left stays until it has begun."""
+        registry.enter(run, self._handed_over)
 
     def open_early(self, run: LocalRun) -> None:
         """Open as much of `run` as possible while the earlier one is active. Raises: as `Execution.begin` does."""
@@ -146,6 +148,7 @@ class Replacing:
         previous, resume = self.previous, run.execution.resume_from
         if run.failure is not None or run.execution.started_at is None:
             return
+        self._use_up_what_is_left(run)
         if resume is None:
             if self.checkpointing.resume is True and self.earlier:
                 run.execution.events.add("run.began_anew", _BEGINS_ANEW, level="warning")
@@ -155,6 +158,28 @@ class Replacing:
             saved = previous.execution.last_checkpoint
             if saved is not None and saved.id == resume.id:
                 previous.execution.succession.continued_by(run, run.execution.events.blame)
+
+    def _use_up_what_is_left(self, run: LocalRun) -> None:
+        """Let the views of the earlier run follow `run` if that resumes. Else discard what the earlier run has kept."""
+        holder, execution = self._handed_over, run.execution
+        if (left := holder.left) is None:
+            return
+        if execution.resume_from is not None:
+            # This calls back the tables and charts of the earlier run. `blame` reports their errors as events.
+            left.succession.continued_by(run, blame=execution.events.blame)
+            holder.left = left._replace(succession=execution.succession)
+
+        def forget() -> None:
+            holder.left = None
+            if execution.resume_from is None and left.discard is not None:
+                message = f"begins anew, and drops {left.discard()} that the failed run had kept for resume=True"
+                execution.events.add("run.discarded", message)
+                say_under_the_cell(execution.name, message)
+
+        if run.core.sources_open:
+            forget()
+        else:  # a sink may still refuse to begin
+            run.core.when_sources_open = forget
 
     def forget_earlier_runs(self) -> None:
         """Let the earlier runs and their state be freed. The new run's thread keeps this object until it ends."""
@@ -338,7 +363,8 @@ async def until_begun(run: BaseRun) -> None:
 
 def is_running_or_paused(run: BaseRun) -> bool:
     """Return whether a run has begun, and has not begun to end."""
-    return run.lifecycle.state in (State.RUNNING, State.PAUSED)
+    has_failed = isinstance(run, LocalRun) and run.core.halted  # it may still be keeping its state
+    return run.lifecycle.state in (State.RUNNING, State.PAUSED) and not has_failed
 
 
 def on_loop_of(run: BaseRun, call: Callable[[], T]) -> Future[T]:

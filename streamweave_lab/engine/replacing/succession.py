@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from threading import Lock
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import ref
 
 from streamweave_lab.errors import user_failure
@@ -52,26 +52,41 @@ class Succession:
                 blame("a view of the earlier run", error)
 
 
+class EarlierState(NamedTuple):
+    """The state with which a failed run without a store had begun, and what it means to go back there."""
+
+    cut: Cut | None
+    """None if the run had begun anew."""
+    repeats: str
+    """A clause such as "repeats 120 items of rows"."""
+    harm: str
+    """A clause that says which items would be lost or doubled; "" if none would."""
+
+    @property
+    def refusal(self) -> str:
+        """Why a resume does not go back by itself, and the choices."""
+        return (
+            f"the state from which that run began is kept, but {self.harm}; pass allow_changed=True to go back to it "
+            f"all the same, or start without resume= to begin anew"
+        )
+
+
+class Left(NamedTuple):
+    """What a run has left for the next one of its name."""
+
+    cut: Cut | None
+    """The last snapshots of all its nodes; None if they are in a store, or could not be taken."""
+    succession: Succession
+    earlier: EarlierState | None = None
+    """Set if it has failed and has no store."""
+    discard: Callable[[], str] | None = None
+    """If it has kept its state at a failed item: counts that as dropped, and returns words for it."""
+
+
 class HandedOverState:
-    """The state that a run has handed over in memory, until another has begun with it.
+    """Holds what a run has left in memory, until another has begun with it or without it.
 
     So a start that fails after the earlier run has ended loses nothing: the next one finds the state here.
     """
 
-    def __init__(self) -> None:
-        self.cut: Cut | None = None
-        """The last snapshots of all nodes of that run; None if no state waits."""
-        self._succession = Succession()
-
-    def keep(self, cut: Cut, succession: Succession) -> None:
-        """Keep the last snapshots of the run that has this `succession`."""
-        self.cut = cut
-        self._succession = succession
-
-    def take(self) -> tuple[Cut, Succession]:
-        """Return what was kept, and forget it."""
-        assert self.cut is not None  # noqa: S101 - a run has begun with it
-        taken = self.cut, self._succession
-        self.cut = None
-        self._succession = Succession()
-        return taken
+    left: Left | None = None

@@ -16,7 +16,7 @@ from streamweave_lab.state.store import Checkpoint, EncodedState, Reason
 
 _HEAD_ENTRY = "shards"
 """A head is stored as a checkpoint with a single node of this name."""
-_FINAL_REASONS = ("suspend", "drain", "end")
+_FINAL_REASONS = ("suspend", "drain", "end", "failure")
 """The reasons of the checkpoints with which a run ends."""
 
 

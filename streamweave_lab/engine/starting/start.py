@@ -37,7 +37,7 @@ from streamweave_lab.engine.events.recording import Recording, record_bytes
 from streamweave_lab.engine.events.unseen_failures import show_failure_if_unseen
 from streamweave_lab.engine.events.virtual_recording import VirtualRecording
 from streamweave_lab.engine.execution import Execution
-from streamweave_lab.engine.execution_parts import Resume
+from streamweave_lab.engine.execution_parts import Kept, Resume
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.loop_monitor import monitor_of
@@ -154,6 +154,10 @@ class StartOptions:
         # Without a store, a newer run may ask for the state of the nodes.
         run.core.may_hand_over = self.replaces and self.checkpointing.store is None
         run.core.keeps_open = self.checkpointing.at_end == "suspend"  # windows stay open when the sources end
+        if self.replaces or self.checkpointing.store is not None:  # a later run can continue where this one fails
+            execution.keeps_work = _keep_work
+            for runner in run.core.runners:
+                runner.let_stop()
         self._add_recording(run)
         if run.checkpointer is not None:
             run.on_end(run.checkpointer.leave)  # releases the lease; last, because the recording needs it
@@ -184,6 +188,12 @@ class StartOptions:
                 has_lease=lambda: writer.has_lease and not writer.lost,
                 checkpoint_bytes=lambda: writer.last_bytes,
             )
+
+
+def _keep_work(execution: Execution, end: Callable[[Kept], None]) -> None:
+    from streamweave_lab.engine.replacing.after_failure import keep_work  # most runs never fail
+
+    keep_work(execution, end)
 
 
 def _clock_of(loop: asyncio.AbstractEventLoop) -> Clock:

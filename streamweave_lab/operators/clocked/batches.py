@@ -17,13 +17,14 @@ from operator import itemgetter
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
-from streamweave_lab.errors import GraphError, user_failure
+from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.items.stopping import item_failure, with_times
 from streamweave_lab.graph.port import T
-from streamweave_lab.operators.clocked.delay import WaitingStep, with_times
+from streamweave_lab.operators.clocked.delay import WaitingStep
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.contents.facts import Due, Held, Items
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
@@ -105,13 +106,13 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
         key_of = self._key or no_key
         lists = self._open
         touch = self._key_table.toucher()  # None while checkpoints save all keys
-        for item, time in with_times(batch):
+        for item, time in with_times(self, batch.items, batch.times):
             try:
                 key = key_of(item)
                 if key not in lists:
                     check_key(key)
                     lists[key] = (now, [], [])
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, time)
                 continue
             if touch is not None:

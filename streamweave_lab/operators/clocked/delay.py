@@ -13,24 +13,19 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Sequence
 from heapq import heappop, heappush
-from itertools import repeat
 from operator import itemgetter
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts
+from streamweave_lab.graph.items.stopping import stopper_of, with_times
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, T
 from streamweave_lab.operators.clocked.earliest_time import EarliestTime
 from streamweave_lab.operators.clocked.timers import Alarm
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
-
-
-def with_times(batch: Batch) -> Iterator[tuple[Any, float | None]]:
-    """Return each item with its event time, or with None."""
-    return zip(batch.items, batch.times or repeat(None), strict=False)
 
 
 class WaitingStep(Step[I_contra, O_co]):
@@ -138,10 +133,13 @@ class PostponingStep(WaitingStep[I_contra, O_co], Divisible):
 
     def _releasing(self, until: float) -> Iterator[None]:
         """Release the items that are due by `until`. Yield after each, so that other nodes get a turn."""
+        stopper = stopper_of(self)
         for item, time, attempts in self._take_due(until):
             self.holds += 1  # if the item makes the run fail, it must still count as held, or its loss goes unreported
             self._release(item, time, attempts)
             self.holds -= 1
+            if stopper.has_stopped:
+                return
             yield
         self._set_alarm()
 
@@ -186,7 +184,7 @@ class Delay(PostponingStep[T, T]):
     def on_batch(self, port: str, batch: Batch) -> None:
         """Keep the items until they are due."""
         due = self._alarm.now() + self._longest
-        for item, time in with_times(batch):
+        for item, time in with_times(self, batch.items, batch.times):
             self._postpone(due, item, time)
         self._last_due = due
         self._set_alarm()

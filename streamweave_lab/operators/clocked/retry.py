@@ -23,11 +23,12 @@ from typing import Any
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration, seconds_above_zero
-from streamweave_lab.errors import GraphError, NotAwaitedError, user_failure
+from streamweave_lab.errors import GraphError, NotAwaitedError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts
+from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.port import I_contra, O_co
-from streamweave_lab.operators.clocked.delay import PostponingStep, with_times
+from streamweave_lab.operators.clocked.delay import PostponingStep
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.operators.function_base import FunctionNode, is_async
 
@@ -113,7 +114,7 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Make the first attempt for each item."""
-        for item, time in with_times(batch):
+        for item, time in with_times(self, batch.items, batch.times):
             self._release(item, time, 0)
 
     def work(self, item: Any) -> CoroutineType[Any, Any, Any]:
@@ -144,8 +145,12 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
         """Make one attempt with a plain function, and send the result, keep the item for later, or reject it."""
         try:
             result = self._checked_logic(item)
-        except user_failure() as error:
-            if not self._try_later(item, time, attempts_made + 1, error):
+        except item_failure() as error:
+            if self._try_later(item, time, attempts_made + 1, error) or stopper_of(self).stops_at(item, error):
+                return
+            if stopper_of(self).stops_for(item, error, time):
+                self._postpone(self._alarm.now(), item, time)  # a resume gives it all attempts again
+            else:
                 self.reject(item, error, time)
         else:
             self._put_out(result, time)

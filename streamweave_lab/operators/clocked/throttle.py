@@ -19,14 +19,14 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
-from streamweave_lab.errors import HoldFullError, user_failure
+from streamweave_lab.errors import HoldFullError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.items.stopping import each_item, item_failure, with_times
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
-from streamweave_lab.operators.clocked.delay import with_times
 from streamweave_lab.operators.clocked.earliest_time import EarliestTime
 from streamweave_lab.operators.clocked.timers import TICK, WallTime
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
@@ -127,11 +127,11 @@ class Throttle(_ClockStep[T]):
             self._sent = self._key_table.keep_only(current)
             self._clean_up_at = now + self._seconds
         indexes_by_port: dict[str, list[int]] = {"out": [], "excess": []}
-        for index, item in enumerate(batch.items):
+        for index, item in enumerate(each_item(self, batch.items, times)):
             try:
                 output = "out" if self._may_send(self._key(item), now) else "excess"
                 indexes_by_port[output].append(index)
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, times[index] if times else None)
         for output, indexes in indexes_by_port.items():
             items = [batch.items[index] for index in indexes]
@@ -242,7 +242,7 @@ class Debounce(_ClockStep[T], WaitsForItems):
         held = self._held
         queue = self._due
         touch = self._key_table.toucher()  # None if no checkpoint tracks changes
-        for item, time in with_times(batch):
+        for item, time in with_times(self, batch.items, batch.times):
             try:
                 key = self._key(item)
                 replaced = held.pop(key, None)
@@ -260,7 +260,7 @@ class Debounce(_ClockStep[T], WaitsForItems):
                     touch(key)
                 queue.append((key, entry))
                 self._earliest.add(time)
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, time)
         self.holds = len(held)
         if len(queue) > 2 * len(held) + _TOLERATED_OUTDATED:

@@ -66,6 +66,14 @@ class Timers:
                 self.table.touch((self._last_number,))
             heappush(self._heap, (instant, self._last_number))
 
+    def put_back(self, instant: float, key: Any) -> None:
+        """Set a timer again that `pop` has just returned, before the others of its instant."""
+        others = []
+        while self.next() <= instant:
+            others.append(self.pop())
+        for timer in ((instant, key), *others):
+            self.set(*timer)
+
     def cancel(self, key: Any) -> None:
         """Cancel every timer of `key`."""
         for number in self.numbers_by_key.pop(key, {}).values():

@@ -20,13 +20,13 @@ from typing import Any, Literal, overload
 from typing_extensions import TypeVar
 
 from streamweave_lab.durations import Duration
-from streamweave_lab.errors import GraphError, HoldFullError, user_failure
+from streamweave_lab.errors import GraphError, HoldFullError
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.port import In, Out, Outlet
-from streamweave_lab.operators.clocked.delay import with_times
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns, warn_of_no_effect
 from streamweave_lab.operators.combining.matching.flat_rows import Row, fields_of_all, saved_fields
 from streamweave_lab.operators.combining.matching.keys import KeyArgument, comparable, rekeyed
@@ -163,7 +163,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         if self._flat_rows:
             batch = self._flat_rows.with_fields(port, batch)
         if not self._in_order:
-            for item, item_time in with_times(batch):
+            for item, item_time in with_times(self, batch.items, batch.times):
                 self._use(port, item, item_time)
             return
         index = self._ports.index(port)
@@ -174,6 +174,12 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
             self._number += 1
             self.holds += 1
             heappush(self._waiting, (time, index, self._number, item))
+
+    def advanced(self, frontier: float) -> None:
+        """Use the items that the frontier has passed."""
+        if self._in_order:
+            self._reached = max(self._reached, self._floor(frontier))
+            self._advance_to(self._reached)  # also at the same frontier, because a failed run may have left items
 
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier; with `in_order` the last multiple of `every` that it has passed."""
@@ -235,10 +241,14 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
 
     def _using(self, reached: float) -> Iterator[None]:
         """Use the items that wait before the event time `reached`. Yield after each, so that other nodes get a turn."""
+        stopper = stopper_of(self)
         while self._waiting and self._waiting[0][0] < reached:
-            time, index, _, item = heappop(self._waiting)
-            self.holds -= 1
+            time, index, _, item = self._waiting[0]
             self._use(self._ports[index], item, time)
+            if stopper.has_stopped:
+                return
+            heappop(self._waiting)
+            self.holds -= 1
             yield
 
     def _describe_stored(self, stored: Any) -> Held:
@@ -255,8 +265,9 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
             key = self._join_keys.of(port, item)
             if key not in self._latest and len(self._latest) >= self._hold:
                 raise HoldFullError(self.name, self._hold, "keys")
-        except user_failure() as error:
-            self.reject(item, error, time)
+        except item_failure() as error:
+            if not (self._in_order and stopper_of(self).stops_for(item, error, time)):
+                self.reject(item, error, time)
             return
         latest = {**self._latest.get(key, {}), port: item}
         self._key_table.set(key, latest)  # this sets `_latest[key]`, and notes the change for checkpoints

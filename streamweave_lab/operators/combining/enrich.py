@@ -22,15 +22,15 @@ from typing import Any, Generic
 from typing_extensions import TypeVar
 
 from streamweave_lab.durations import Duration, seconds_above_zero
-from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError, UnmatchedError, user_failure
+from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError, UnmatchedError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of, with_times
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, In, O_co, Out
-from streamweave_lab.operators.clocked.delay import with_times
 from streamweave_lab.operators.combining.holding import HoldingNode, do_in_turns, warn_of_no_effect
 from streamweave_lab.operators.combining.matching.answered import Answered
 from streamweave_lab.operators.combining.matching.flat_rows import fields_of_all, saved_fields
@@ -205,7 +205,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
                     key = self._join_keys.settled(port, key)  # the form in which equal values match
                 if number >= full_at_number:
                     raise HoldFullError(self.name, self._hold, "items and rows that wait for the frontier")
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, time)
                 continue
             heappush(waiting, (time, number, key, item))
@@ -220,7 +220,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             return batch
         remaining: list[tuple[Any, float]] = []
         missed: list[tuple[Any, float]] = []
-        for row, time in with_times(batch):
+        for row, time in with_times(self, batch.items, batch.times):
             if time is None:
                 self._reject(row, NoEventTimeError(self.name, _USE_LOOKUP))
                 continue
@@ -242,7 +242,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             self._keep_row(key, (time, row))
             if self._answered.until(key) >= time:
                 missed.append((row, time))
-        except user_failure() as error:
+        except item_failure() as error:
             self.reject(row, error, time)
         return True
 
@@ -256,14 +256,15 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         items = self._items
         find_row = self._row_finder()
         lookup_times = self._answered.times
-        while items and items[0][0] < reached:
+        stopper = stopper_of(self)
+        while items and items[0][0] < reached and not stopper.has_stopped:
             out: list[Any] = []
             times: list[float] = []
             waiting_before = len(items) + len(self._rows)
             for _ in range(_ITEMS_PER_TURN):
                 if not items or items[0][0] >= reached:
                     break
-                time, _, key, item = heappop(items)
+                time, number, key, item = heappop(items)
                 self._use_rows_until(time)
                 timed_row = find_row(key)
                 lookup_times[key] = time
@@ -271,12 +272,17 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
                     is_recent = timed_row is not None and timed_row[0] >= plus(time, -self._within)  # exact sum
                     out.append(self._combined(item, timed_row if is_recent else None))
                     times.append(time)
-                except user_failure() as error:
+                except item_failure() as error:
+                    if stopper.stops_for(item, error, time):
+                        heappush(items, (time, number, key, item))
+                        break
                     self.reject(item, error, time)
             self.holds -= waiting_before - len(items) - len(self._rows)
             self._answered.trim()  # limits its memory
             self.send("out", out, times)
             yield
+        if stopper.has_stopped:  # the items that are left need the rows of their own time
+            return
         waiting_before = len(self._rows)
         self._use_rows_until(math.nextafter(reached, -math.inf))  # strictly before `reached`
         self.holds -= waiting_before - len(self._rows)
@@ -295,20 +301,21 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
     def advanced(self, frontier: float) -> None:
         """Send the results of the items that the frontier has passed."""
         if self._as_of:
-            super().advanced(frontier)
+            self._reached = max(self._reached, self._floor(frontier))
+            self._advance_to(self._reached)  # also at the same frontier, because a failed run may have left items
 
     # By arrival (`as_of=False`)
 
     def _use_rows(self, batch: Batch) -> None:
         """Make each row the current one of its key. Warn if the table has no times and comes after the items."""
-        for row, time in with_times(batch):
+        for row, time in with_times(self, batch.items, batch.times):
             try:
                 key = self._join_keys.of("table", row)
                 is_first_row = key not in self._current
                 if time is None and is_first_row and self._answered.until(key) > -math.inf:  # an item has missed it
                     self._warn_of_table()
                 self._keep_row(key, (-math.inf, row))
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(row, error, time)
 
     def _warn_of_table(self) -> None:
@@ -324,7 +331,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         sent_indexes = []
         plain_key_types = self._join_keys.plain["in"]
         lookup_times = self._answered.times
-        for index, item in enumerate(batch.items):
+        for index, item in enumerate(each_item(self, batch.items, batch.times)):
             try:
                 key = self._key(item)
                 if type(key) not in plain_key_types:
@@ -333,7 +340,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
                     lookup_times[key] = math.inf  # any row of this key comes too late for it
                 out.append(self._combined(item, timed_row))
                 sent_indexes.append(index)
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, batch.times[index] if batch.times else None)
         self._answered.trim()
         self.send("out", out, [batch.times[index] for index in sent_indexes] if batch.times else None)

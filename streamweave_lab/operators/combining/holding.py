@@ -14,13 +14,14 @@ import math
 import warnings
 from collections import deque
 from collections.abc import Iterator, Sequence
-from itertools import zip_longest
+from itertools import repeat
 from operator import lt
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.items.stopping import with_times
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.operators.windows.sizes import Tumbling
@@ -110,23 +111,24 @@ class HoldingNode(Node):
         times = batch.times
         reached = self._reached
         if times is not None and _are_all_on_time(reached, times) and not any(map(lt, times, watermarks)):
-            return zip(items, times, strict=True)
-        on_time: list[tuple[Any, float]] = []
+            return with_times(self, items, times)
+        on_time: list[Any] = []
+        their_times: list[float] = []
         late: list[tuple[Any, float]] = []
-        optional_times: Sequence[float | None] = times or [None] * len(items)
-        for item, time, watermark in zip_longest(items, optional_times, watermarks, fillvalue=reached):
+        for (item, time), watermark in zip(with_times(self, items, times), watermarks or repeat(reached), strict=False):
             if time is None:
                 self._reject(item, NoEventTimeError(self.name))
             elif not math.isfinite(time):
                 self._reject(item, ValueError(f"an event time must be a finite number of seconds, not {time}"), time)
             elif time >= reached and (time >= watermark or time >= self._floor(watermark)):
-                on_time.append((item, time))
+                on_time.append(item)
+                their_times.append(time)
             else:
                 late.append((item, time))
         if late:
             # The run counts these items, and sends them to the port `late`.
             self._outbox_for("late").late([item for item, _ in late], [time for _, time in late])
-        return iter(on_time)
+        return with_times(self, on_time, their_times)
 
     def _reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
         """Send an item to the port `error`. This works even if a user's subclass has a port called `reject`."""

@@ -28,11 +28,12 @@ from typing import Any, Generic, Literal, overload
 from typing_extensions import TypeVar
 
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.errors import GraphError, StateError, user_failure
+from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.items.stopping import item_failure
 from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.combining.holding import HoldingNode, do_in_turns
 from streamweave_lab.operators.combining.matching.flat_rows import Row, fields_of_all, saved_fields
@@ -211,7 +212,7 @@ class IntervalJoin(_Join[L, R, P]):
                 if type(key) not in plain_key_types:
                     key = self._join_keys.settled(port, key)
                 own_buffer.add(self._number, (time, key, item))
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, time)
                 continue
             for partner_time, number in other_buffer.between(key, time, before, after):
@@ -398,7 +399,7 @@ class WindowJoin(_Join[L, R, P]):
                 key = key_of(item)
                 if type(key) not in plain_key_types:
                     key = self._join_keys.settled(port, key)
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, time)
                 continue
             if not start <= time < end:

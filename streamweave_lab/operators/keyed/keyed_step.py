@@ -27,12 +27,13 @@ from typing import Any, Generic
 from typing_extensions import TypeVar
 
 from streamweave_lab.durations import Duration, Seconds, as_seconds
-from streamweave_lab.errors import HoldFullError, NoEventTimeError, StateError, user_failure
+from streamweave_lab.errors import HoldFullError, NoEventTimeError, StateError
 from streamweave_lab.graph.batch import Batch, behind, watermarks_of
 from streamweave_lab.graph.checks.user_functions import ignored_result_error
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.items.copying import IMMUTABLE_TYPES, copy_containers
+from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.port import I_contra, O_co, Out
@@ -140,6 +141,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     def __streamweave_facts__(self) -> Facts:
         return Facts(
             lineage="key",
+            changes_in_place=True,
             waits_for="frontier",
             counters={"out_of_order": lambda: self._out_of_order},
             traits=("has timers",) if users_hook(self, ("on_timer",)) else (),
@@ -200,6 +202,8 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
 
     def reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
         """Refuse an item as `Node.reject` does. A `PerKey` value is copied, and so is such a container in the item."""
+        if stopper_of(self).stops_at(item, error):
+            return
         own_values = self._handed_out.values()
         copied = self._copy_to_send(item) if id(item) in map(id, own_values) else copy_containers(item, own_values)
         super().reject(copied, error, time)
@@ -298,7 +302,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
             self._hold_back(batch)
             return
         items = iter(batch.items)
-        work = self._taking(items, batch.times or [None] * len(batch))
+        work = self._taking(items, batch)
         most = _TIMERS_AT_ONCE + 2 * len(batch)
         if len(list(islice(work, most))) == most:
             self._in_turns("on_batch", self._holding(items, work))
@@ -306,9 +310,9 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     def advanced(self, frontier: float) -> None:
         """Process the items and timers that the frontier has reached."""
         self._check_opened()
-        reached = self.frontier_out(frontier)
+        reached = max(self._reached, self.frontier_out(frontier))  # a failed run may have left timers before it
         # At an infinite frontier, a timer that always sets the next one would never end. `finished` ends it.
-        if reached > self._reached and frontier < math.inf:
+        if frontier < math.inf:
             if self._is_due(reached):
                 self._in_turns("advanced", self._advancing(reached))
             else:
@@ -358,7 +362,12 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
             return False
         self._key = key
         self._item_time = self._reached if self._reached > -math.inf else None
-        self._call_hook(type(self).on_key_expired, self, Timer(key, self._clock.now()))
+        stopper = stopper_of(self)
+        if not stopper.has_stopped:
+            self._call_hook(type(self).on_key_expired, self, Timer(key, self._clock.now()))
+        if stopper.has_stopped and self._key_expiry:
+            self._key_expiry.touch(key)  # it expires in the run that continues
+            return False
         self.forget()
         return True
 
@@ -377,18 +386,28 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         else:
             deque(work, maxlen=0)
 
-    def _taking(self, items: Iterator[Any], times: Sequence[float | None]) -> Iterator[None]:
+    def _taking(self, items: Iterator[Any], batch: Batch) -> Iterator[None]:
         """Process each item after the timers that the watermark before it has reached. Yield only after timers."""
+        times: Sequence[float | None] = batch.times or [None] * len(batch)
+        stopper = stopper_of(self)
+        remaining_times = each_item(self, times, None)
+        if stopper.loop is not None:  # the times drive this loop, because an item is taken only after its timers
+            stopper.loop = batch.items, times, remaining_times
         timers, is_due = self._timers.numbers_by_key, self._timers.is_due
         watermarks = watermarks_of(times) if self._has_item_watermarks else repeat(-math.inf)
-        for time, watermark in zip(times, watermarks, strict=False):
+        for time, watermark in zip(remaining_times, watermarks, strict=False):
             if watermark > self._reached:
                 if is_due(watermark):
                     yield from self._dispatching(watermark)
+                    if stopper.has_stopped:
+                        stopper.end_loop(with_present=True)
+                        break
                 self._reached = watermark
             self._dispatch_item(next(items), time)
             if timers and is_due(self._reached):  # the item has set a timer for an instant that has passed
                 yield from self._dispatching(self._reached)
+                if stopper.has_stopped:
+                    stopper.end_loop(with_present=False)
         self._key = _NO_KEY
 
     def _holding(self, items: Iterator[Any], work: Iterator[None]) -> Iterator[None]:
@@ -420,13 +439,14 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     def _advancing(self, reached: float) -> Iterator[None]:
         """Process all that is due by the event time `reached`, and only then note that it is reached."""
         yield from self._dispatching(reached)
-        self._reached = reached
+        if not stopper_of(self).has_stopped:
+            self._reached = reached
         self._key = _NO_KEY
 
     def _finishing(self) -> Iterator[None]:
         """Process all waiting items, and then each remaining timer and timeout once."""
         self._has_item_watermarks = False  # event time moves no further
-        while self._waiting:
+        while self._waiting and not stopper_of(self).has_stopped:
             earliest_time = self._waiting[0][0]
             yield from self._dispatching(math.nextafter(earliest_time, math.inf))
         self._ending = True
@@ -443,15 +463,21 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         """Process, in the order of event time, the timers up to `until` and the items that wait before it."""
         waiting = self._waiting
         now = self._reached
-        while (timer_at := self._timers.next()) < math.inf or waiting:
+        stopper = stopper_of(self)
+        while not stopper.has_stopped and ((timer_at := self._timers.next()) < math.inf or waiting):
             item_at = waiting[0][0] if waiting else math.inf
             # A timer comes before the items of its instant, as the end of a window does.
             if timer_at <= item_at and timer_at <= until:
                 self._dispatch_timer(now)
+                if stopper.has_stopped:
+                    self._timers.put_back(timer_at, self._key)
             elif item_at < until:
-                now, _, item = heappop(waiting)
+                now, arrived, item = heappop(waiting)
                 self.holds -= 1
                 self._dispatch_item(item, behind(now, now) if self._has_item_watermarks else now)
+                if stopper.has_stopped:
+                    heappush(waiting, (now, arrived, item))
+                    self.holds += 1
             else:
                 break
             yield
@@ -467,8 +493,8 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
                     self._count_disorder()
                 else:
                     self._newest_by_key[key] = time
-        except user_failure() as error:
-            self._reject(item, error, time)
+        except item_failure() as error:
+            self._fail_on(item, error)
         else:
             self._call_hook(self.on_item, item, item)
 
@@ -496,9 +522,12 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     def _timing_out(self, until: float, now: float) -> Iterator[None]:
         """Process the timeouts that are due by the time of day `until`. `now` is the argument for `on_timeout`."""
         self._item_time = self._reached if self._reached > -math.inf else None
-        while len(self._timeouts) and self._timeouts.next() <= until:
+        stopper = stopper_of(self)
+        while not stopper.has_stopped and len(self._timeouts) and self._timeouts.next() <= until:
             due, self._key = self._timeouts.pop()
             self._call_hook(self.on_timeout, now, Timer(self._key, due))
+            if stopper.has_stopped:
+                self._timeouts.put_back(due, self._key)
             yield
         self._key = _NO_KEY
         self._set_wakeup()
@@ -516,13 +545,19 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         try:
             if (result := hook(argument)) is not None:
                 raise ignored_result_error(self.kind, hook, result)
-        except user_failure() as error:
-            self._reject(Timer(self._key, argument) if subject is _THE_TIMER else subject, error, self._item_time)
+        except item_failure() as error:
+            self._fail_on(Timer(self._key, argument) if subject is _THE_TIMER else subject, error)
         if self._newest_by_key and (key := self._key) not in self._timers.numbers_by_key:
             for table in self._per_key_tables.values():
                 if key in table.values:
                     return
             self._newest_by_key.pop(key, None)  # without state, the key's next item starts anew, whatever its time
+
+    def _fail_on(self, subject: Any, error: BaseException) -> None:
+        """Reject an item or a Timer, or stop at it. What had been waiting in this node is put back by the caller."""
+        stopper = stopper_of(self)
+        if not stopper.stops_at(subject, error) and not stopper.stops_for(subject, error, self._item_time):
+            self._reject(subject, error, self._item_time)
 
     def _copy_to_send(self, item: Any) -> Any:
         """Return a copy of `item`. The item that is being processed is passed on itself, unless a PerKey keeps it."""

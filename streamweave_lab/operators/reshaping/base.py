@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.fields.fields import warn_of_hidden_fields
 from streamweave_lab.graph.items.item_fields import fields_or_none
+from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 
@@ -43,14 +43,14 @@ class RowStep(Step[Any, dict[str, Any]], TakesColumns):
         new_row, times = self._new_row, batch.times
         rows: list[Row] = []
         failed: set[int] = set()
-        for index, item in enumerate(batch.items):
+        for index, item in enumerate(each_item(self, batch.items, times)):
             try:
                 rows.append(new_row(item))
-            except user_failure() as error:
+            except item_failure() as error:
                 failed.add(index)
                 self.reject(item, error, None if times is None else times[index])
         if failed and times is not None:
-            times = [time for index, time in enumerate(times) if index not in failed]
+            times = [time for index, time in enumerate(times) if index not in failed][: len(rows)]
         self.send("out", rows, times)
 
 

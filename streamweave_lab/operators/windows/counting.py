@@ -19,10 +19,11 @@ from functools import partial
 from heapq import heapify, heappop, heappush
 from itertools import repeat
 from math import inf, nan
+from operator import length_hint
 from typing import Any
 
-from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.state_views import StateView
@@ -76,16 +77,18 @@ class CountingState(WindowState):
         items_per_pane = self._items_per_pane
         due: list[DuePane] = []
         rejected = sent = 0
-        for item, time in zip(batch.items, batch.times or repeat(None), strict=False):
+        remaining = each_item(self.node, batch.items, batch.times)
+        for item, time in zip(remaining, batch.times or repeat(None), strict=False):
             try:
                 key = key_of(item)
                 if time is not None and not minus_inf < time < plus_inf:
                     raise ValueError(f"{time} is not a valid event time")
                 serial, count, first, earliest, latest, accumulator = panes.get(key) or self._new_pane(key, time)
                 accumulator = step(accumulator, item)
-            except user_failure() as error:
-                rejected += 1
+            except item_failure() as error:
+                left = length_hint(remaining)
                 self.node.reject(item, error, time)
+                rejected += 1 + left - length_hint(remaining)  # with all later items, if the node has stopped
                 continue
             if count == 0:
                 self._register_pane(first, serial, key)

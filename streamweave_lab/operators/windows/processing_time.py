@@ -18,8 +18,8 @@ from itertools import chain
 from math import inf, isfinite
 from typing import Any
 
-from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.clocked.timers import TICK, WallTime
 from streamweave_lab.operators.contents.state_views import StateView
@@ -84,8 +84,8 @@ class ProcessingTimeState(WindowState):
         step = self.fold.step
         panes = self._panes
         times = batch.times
-        taken = len(batch.items)
-        for index, item in enumerate(batch.items):
+        taken = 0
+        for index, item in enumerate(each_item(self.node, batch.items, times)):
             try:
                 if times is not None and not isfinite(times[index]):
                     raise ValueError(f"{times[index]} is not a valid event time")
@@ -93,8 +93,8 @@ class ProcessingTimeState(WindowState):
                 panes[k] = step(panes[k], item)
                 if times is not None and times[index] > self._latest_event_time:
                     self._latest_event_time = times[index]
-            except user_failure() as error:
-                taken -= 1
+                taken += 1
+            except item_failure() as error:
                 self.node.reject(item, error, None if times is None else times[index])
         self.node.holds += taken
         self._item_count += taken

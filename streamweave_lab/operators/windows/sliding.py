@@ -17,8 +17,9 @@ from collections.abc import Callable, Iterator, Mapping
 from types import MappingProxyType
 from typing import Any
 
-from streamweave_lab.errors import StateError, user_failure
+from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.items.stopping import item_failure, with_times
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.contents.slices import chunks_of
 from streamweave_lab.operators.windows import dealing
@@ -65,7 +66,7 @@ class SlidingState(EventTimeState):
         cells: dict[float, _Cell] = {}  # a cache by `time // cell_seconds`; that may round, so the bounds are checked
         late: list[tuple[Any, float]] = []
         partly_late: list[tuple[Any, float]] = []
-        for item, time in zip(items, times, strict=True):
+        for item, time in with_times(self.node, items, times):
             try:
                 cell = cells.get(time // cell_seconds)
                 if cell is None or not cell.start <= time < cell.end:
@@ -78,7 +79,7 @@ class SlidingState(EventTimeState):
                     cell.touch(k)
                 # Calculate all values before storing any, because an item that fails for one window must be in none.
                 values = [step(panes[k], item) for panes in cell.panes]
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, time)
                 continue
             for panes, value in zip(cell.panes, values, strict=True):
@@ -107,7 +108,7 @@ class SlidingState(EventTimeState):
     def _take_with_pauses(self, items: list[Any], times: list[float]) -> Iterator[None]:
         """Do what `take_rows` does, but yield after every few windows."""
         cell: _Cell | None = None
-        for item, time in zip(items, times, strict=True):
+        for item, time in with_times(self.node, items, times):
             try:
                 if cell is None or not cell.start <= time < cell.end:
                     cell = _Cell(self.options.size, time)
@@ -141,7 +142,7 @@ class SlidingState(EventTimeState):
                     if window.table is not None:  # it tracks the changed keys for checkpoints
                         window.table.touch((k,))
                     values.append(step(window.panes[k], item))
-            except user_failure() as error:
+            except item_failure() as error:
                 self._reject_held(item, error, time)
                 return
             yield

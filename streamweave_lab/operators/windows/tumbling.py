@@ -27,6 +27,7 @@ from typing import Any
 
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch, BehindTime
+from streamweave_lab.graph.items.stopping import each_item, item_failure, reject_each, stopper_of, with_times
 from streamweave_lab.operators.function_base import NOT_VALUES, Failed, check_key
 from streamweave_lab.operators.windows.folds.folds import AtOnce
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow
@@ -114,10 +115,10 @@ class TumblingState(EventTimeState):
         previous_start, previous_end, previous_panes, get_previous_pane = start, end, panes, get_pane
         behind: list[Any] = []
         behind_times: list[float] = []
-        remaining = iter(items)
+        remaining = each_item(self.node, items, times)
         uncounted = len(items)  # the items from the last change of windows to the end, less those behind or rejected
         in_previous = 0  # how many of them went into the previous window
-        for item, time in zip(remaining, times, strict=True):
+        for item, time in zip(remaining, times, strict=False):
             try:
                 if not (start <= time and time < end):
                     if previous_start <= time and time < previous_end:
@@ -149,10 +150,12 @@ class TumblingState(EventTimeState):
                     get_pane(k).append(item)
                 else:
                     panes[k] = step(get_pane(k), item)
-            except user_failure() as error:
-                uncounted -= 1
-                self.node.holds -= 1  # the node's count of items in open panes; the whole batch is added below
+            except item_failure() as error:
+                left = length_hint(remaining)
                 self.reject(item, error, time)
+                not_taken = 1 + left - length_hint(remaining)  # with all later items, if the node has stopped
+                uncounted -= not_taken
+                self.node.holds -= not_taken  # the node's count of items in open panes; the whole batch is added below
         current.item_count += uncounted - in_previous
         previous.item_count += in_previous
         self.node.holds += len(items) - len(behind)
@@ -163,11 +166,13 @@ class TumblingState(EventTimeState):
         if not self.options.allowed_lateness:
             self.node._outbox_for("late").late(items, times)
             return
-        behind = list(zip(items, times, strict=True))
-        self.send_late([(item, time) for item, time in behind if self.windows.is_closed(time)])
-        for item, time in behind:
-            if not self.windows.is_closed(time):
+        late = []
+        for item, time in with_times(self.node, items, times):
+            if self.windows.is_closed(time):
+                late.append((item, time))
+            else:
                 self._correct(self.windows.at(time), item, time)
+        self.send_late(late)
 
     def _correct(self, window: OpenWindow, item: Any, time: float) -> None:
         """Add an item to a window that was sent already, and send its pane again as a correction."""
@@ -175,7 +180,7 @@ class TumblingState(EventTimeState):
             key = self.options.key(item)
             window.touch((key,))  # marks the key as changed for the next checkpoint
             window.panes[key] = self.fold.step(window.panes[key], item)
-        except user_failure() as error:
+        except item_failure() as error:
             self.reject(item, error, time)
         else:
             self.resend(window, [key])
@@ -184,7 +189,9 @@ class TumblingState(EventTimeState):
 
     def _take_grouped(self, items: list[Any], times: list[float], at_once: AtOnce) -> _Behind:
         """Do the same as `_take_singly`, with one call of the fold for all values of a key."""
-        parts, behind, failed = self._group(items, times, at_once.value)
+        parts, behind, failed, end = self._group(items, times, at_once.value)
+        if end < len(items):  # the node has stopped at an item
+            items, times = items[:end], times[:end]
         for window, grouped in parts:
             failed_before = len(failed)
             find_indexes = partial(self._indexes_by_key, window, items, times, failed)
@@ -194,14 +201,15 @@ class TumblingState(EventTimeState):
             window.item_count += taken
             self.node.holds += taken
             self._expected_keys = len(window.panes)
-        for index, error in sorted(failed, key=itemgetter(0)):
-            self.reject(items[index], error, times[index])
+        if failed:
+            failed = [(index, self.error_of(error, times[index])) for index, error in failed]
+            reject_each(self.node, Batch(items, times), sorted(failed, key=itemgetter(0)))
         return behind
 
     def _group(
         self, items: list[Any], times: list[float], value: Callable[[Any], Any]
-    ) -> tuple[list[tuple[OpenWindow, _Grouped]], _Behind, Failed]:
-        """Return the values of the items by window and key; the items whose windows are already due; the failures."""
+    ) -> tuple[list[tuple[OpenWindow, _Grouped]], _Behind, Failed, int]:
+        """Return the values by window and key; the items whose windows are due; the failures; how far it has come."""
         key = self.options.key
         on_time = self.windows.on_time
         minus_inf = -inf
@@ -213,8 +221,8 @@ class TumblingState(EventTimeState):
         # As in `_take_singly`, two windows are kept in local variables. At first no time is within their bounds.
         start = previous_start = inf
         end = previous_end = minus_inf
-        remaining = iter(items)
-        for item, time in zip(remaining, times, strict=True):
+        remaining = each_item(self.node, items, times)
+        for item, time in zip(remaining, times, strict=False):
             try:
                 if start <= time and time < end:
                     k, v = key(item), value(item)
@@ -232,10 +240,12 @@ class TumblingState(EventTimeState):
                     _, grouped = parts.setdefault(start, (window, _Grouped(list)))
                     k, v = key(item), value(item)
                     grouped[k].append(v)
-            except user_failure() as error:
+            except item_failure() as error:
                 index = len(items) - length_hint(remaining) - 1
+                if stopper_of(self.node).stops_at(item, self.error_of(error, time)):
+                    return list(parts.values()), (behind, behind_times), failed, index
                 failed.append((index, error))
-        return list(parts.values()), (behind, behind_times), failed
+        return list(parts.values()), (behind, behind_times), failed, len(items)
 
     def _indexes_by_key(self, window: OpenWindow, items: list[Any], times: list[float], failed: Failed) -> _Indexes:
         """Return the indexes of the items in a window by key, without those that failed."""

@@ -19,6 +19,7 @@ import math
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from operator import itemgetter
 from typing import Any, Literal, overload
 
 from typing_extensions import TypeVar
@@ -303,6 +304,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
             columns=self._options.layout.names if self._options.layout else None,
             resends=self._options.resends,
             lineage="windows",
+            changes_in_place=isinstance(how, Fold) and how.changes_in_place,
             waits_for=_WAITS_FOR.get(type(self._size), "frontier"),
             owed=self._results_owed,
             counters={"partly_late": lambda: self.partly_late},
@@ -379,6 +381,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         """Do what must precede a batch: finish a resume, learn the columns of results, set the early timer."""
         if self._resumed:
             self._resumed = False
+            self._state.send_unsent()
             # The outbox is the engine's side of this node. It knows the frontier that the earlier run promised
             # downstream, and whether that run sent unfinished windows when its input ended.
             promised = getattr(self._outbox, "promised", -math.inf)
@@ -431,6 +434,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
 
     def woken(self, now: float) -> None:
         """Send the panes that are due by the clock, and early results if it is time for them."""
+        self._state.send_unsent()
         self._state.woken(now)
         if self._early_at is not None and now >= self._early_at:
             self._early_at = None
@@ -442,7 +446,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         They are saved with the state, so that a resumed run notices if they have changed.
         """
         state: WindowState | None = getattr(self, "_state", None)
-        if state is not None and state.is_empty() and not state.has_quiet_keys:  # those may still get empty panes
+        if state is not None and state.is_empty() and not state.has_quiet_keys and not state.unsent:
             return {}
         how = self._options.how
         arguments: dict[str, object] = {
@@ -473,7 +477,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         """Return the open windows, and how far event time has advanced."""
         rows = {"rows": self._state.row_maker.snapshot()} if self._state.row_maker else {}
         memory = self._state.key_memory.snapshot() if self._state.key_memory else {}
-        return {"size": self._saved_size, "open": self._state.snapshot(), **rows, **memory}
+        unsent = {"unsent": self._state.unsent} if self._state.unsent else {}
+        return {"size": self._saved_size, "open": self._state.snapshot(), **rows, **memory, **unsent}
 
     def restore(self, state: Any) -> None:
         """Continue with these windows. Raises: StateError if they had another size."""
@@ -489,6 +494,9 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         if self._state.key_memory:
             self._state.key_memory.restore(state)
         self._resumed = True
+        if "unsent" in state:
+            self._state.unsent = copy_state(state["unsent"])
+            self.wake_at(self.clock.now())
         if self.holds:  # `holds` counts the items in open windows
             self._set_early_wakeup()
 
@@ -503,6 +511,9 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         open_by_shard = _STATE_CLASSES[type(self._size)].dealt([state["open"] for state in states], deal)
         memory_class = ClosedSessions if isinstance(self._size, Session) else QuietKeys
         memory = memory_class.dealt(states, deal)
+        for shard, panes in deal.lists([state.get("unsent", ()) for state in states], key_of=itemgetter(0)).items():
+            if panes:
+                memory[shard] = {**memory[shard], "unsent": panes}
         return {shard: {"size": size, "open": own, **rows, **memory[shard]} for shard, own in open_by_shard.items()}
 
     def _set_early_wakeup(self) -> None:

@@ -20,8 +20,9 @@ from math import inf
 from types import CoroutineType
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from streamweave_lab.errors import NoEventTimeError, user_failure
+from streamweave_lab.errors import NoEventTimeError
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.contents.facts import Held, Items
@@ -120,6 +121,8 @@ class WindowState:
         if options.empty_for is not None:
             self.key_memory = self._quiet_keys = QuietKeys(options.size, options.empty_for, self.fold.initial)
         self._frontier_of_node = -inf
+        self.unsent: list[DuePane] = []
+        """The pane on which the run has failed and the due ones after it, each with a saved accumulator."""
 
     @property
     def has_quiet_keys(self) -> bool:
@@ -128,6 +131,7 @@ class WindowState:
 
     def advance(self, frontier: float) -> None:
         """Send all that is due at the frontier of the node."""
+        self.send_unsent()
         self._frontier_of_node = frontier
         reached = self.reached(frontier)
         if self._quiet_keys is not None:
@@ -137,10 +141,20 @@ class WindowState:
 
     def finish(self) -> None:
         """Send all that is left, because the input has ended."""
+        self.send_unsent()
         if self._quiet_keys is not None:
             self._quiet_keys.advance(self._frontier_of_node, has_ended=True)
         self.finished()
         self._send_empty()
+
+    def send_unsent(self) -> None:
+        """After a resume, send the panes that the failed run has left. They must come before any other."""
+        if self.unsent and not stopper_of(self.node).has_stopped:
+            load = loader(self.fold)
+            panes = [(key, start, end, load(value), time) for key, start, end, value, time in self.unsent]
+            self.unsent = []
+            self.panes_to_send = max(0, self.panes_to_send) + len(panes)
+            do_in_turns(self.node, self._emitting(panes))
 
     def reached(self, frontier: float) -> float:
         """Return the node's frontier less `options.wait`. `advanced` and `frontier_out` are given this one."""
@@ -226,12 +240,16 @@ class WindowState:
 
     def reject_timeless(self, items: list[Any]) -> None:
         """Reject items that have no event time."""
-        for item in items:
+        for item in each_item(self.node, items, None):
             self.node.reject(item, NoEventTimeError(self.node.name))
 
     def reject(self, item: Any, error: BaseException, time: float | None) -> None:
-        """Send an item by the port `error`. If it has no event time, that is reported instead of `error`."""
-        self.node.reject(item, NoEventTimeError(self.node.name) if time is None else error, time)
+        """Send an item by the port `error`."""
+        self.node.reject(item, self.error_of(error, time), time)
+
+    def error_of(self, error: BaseException, time: float | None) -> BaseException:
+        """Return the error to report for an item. If it has no event time, that is the cause of any other."""
+        return NoEventTimeError(self.node.name) if time is None else error
 
     def note_partly_late(self, items: Any, times: Any) -> None:
         """Count and report items that were too late for some of their windows, and are in the others."""
@@ -282,6 +300,11 @@ class WindowState:
         """Return the work of sending these panes, with the empty panes of quiet keys between them."""
         return self._emitting(panes if self._quiet_keys is None else self._quiet_keys.with_empty_panes(panes))
 
+    def _keep_unsent(self, key: Any, start: float, end: float, accumulator: Any, time: float | None) -> None:
+        """Keep a copy of a due pane, because the window may go on with its accumulator."""
+        saved = accumulator if self.fold.save is None else self.fold.save(accumulator)
+        self.unsent.append((key, start, end, copy_state(saved), time))
+
     def _emitting(self, panes: Iterable[DuePane | None]) -> Iterator[None]:
         """Make and send the result of each pane, and yield after each for a possible pause."""
         node, make_result = self.node, self.make_result
@@ -290,8 +313,11 @@ class WindowState:
         emitted: object = None
         items: list[Any] = []
         times: list[Any] = []
+        unsent = self.unsent
         for pane in panes:
-            if pane is not None:
+            if unsent and pane is not None:
+                self._keep_unsent(*pane)
+            elif pane is not None:
                 key, start, end, value, time = pane
                 self.panes_to_send -= 1
                 try:
@@ -299,8 +325,12 @@ class WindowState:
                     # The user gave an async function, for which `check_value` raises a helpful error.
                     if type(result) is CoroutineType or type(value) is CoroutineType:
                         check_value(node, "how", result if type(result) is CoroutineType else value)
-                except user_failure() as error:
-                    node.reject(Pane(key, start, end, self.refused_contents(value)), error, time)
+                except item_failure() as error:
+                    refused = Pane(key, start, end, self.refused_contents(value))
+                    if stopper_of(node).stops_for(refused, error, time):
+                        self._keep_unsent(*pane)
+                    else:
+                        node.reject(refused, error, time)
                 else:
                     if node._emitted is not emitted:  # the engine has sent the previous results
                         emitted = node._emitted

@@ -25,6 +25,7 @@ from streamweave_lab.engine.core.columns.stamps import ColumnWatermarker
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.items.stopping import stopper_of
 from streamweave_lab.graph.on_columns import NeedsRows, TakesColumns, split_for_retry
 
 _LONGER_TURNS = 1.5
@@ -132,6 +133,9 @@ class _ColumnsPoller(_ColumnsCost):
 def _process(node: Any, port: str, batch: Batch) -> None:
     """Give a batch to a node: as columns if it can take them, and otherwise in smaller parts or as rows."""
     items: object = batch.items
+    if (stopper := stopper_of(node)).given_back:  # the node has stopped in an earlier part of its batch
+        stopper.given_back.append(batch)
+        return
     if not isinstance(items, Columns):
         node.on_batch(port, batch)
         return

@@ -45,7 +45,7 @@ class ColumnWatermarker(Watermarker):
 
     def stamp(self, items: Any, times: list[float] | None = None) -> Iterator[Batch | Watermark]:
         """Yield the batches and watermarks to send for `items`. The rows around an invalid time become a list."""
-        if isinstance(items, Columns) and self._time is not None:
+        if isinstance(items, Columns) and self._time is not None and not self.stopper.given_back:
             try:
                 return self._stamp_columns(items, event_seconds(items, self._time, self._ahead))
             except NeedsRows as reason:

@@ -26,6 +26,7 @@ from streamweave_lab.engine.core.event_time.watermark_jumps import Advances
 from streamweave_lab.graph.batch import Barrier, Batch, BehindTime, Watermark, all_behind
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.event_time import event_times
+from streamweave_lab.graph.items.stopping import Stopper
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import edges_before
@@ -138,6 +139,8 @@ class Watermarker:
     ) -> None:
         self._ahead = ahead
         self._refuse = refuse
+        self.stopper = Stopper()
+        """That of the source, which stops at an item without a valid time if that fails the run."""
         self._time = time
         self._granularity = granularity
         self._row_granularity = row_granularity
@@ -176,6 +179,9 @@ class Watermarker:
         """
         if self._time is None:
             return iter((Batch(items),))
+        if self.stopper.given_back:  # these items must not overtake those
+            self.stopper.given_back.append(Batch(items))
+            return iter(())
         if times is None:
             items, times = self._with_times(items, self._time)
         if not items:
@@ -225,6 +231,9 @@ class Watermarker:
         times, errors = event_times(time, self._ahead, items)
         if not errors:
             return items, times
+        if self.stopper.stops_for(items[first := min(errors)], errors[first]):
+            self.stopper.given_back.append(Batch(items[first:]))
+            return items[:first], times[:first]
         for index, error in errors.items():
             if self._refuse is None:
                 raise error

@@ -22,6 +22,7 @@ from weakref import ref
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.items.stopping import Stopper
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import Turns
@@ -47,8 +48,6 @@ class _Kernel:
     """When the outermost guarded call began, or was last interrupted."""
     is_signalled = False
     """Whether a signal has come while a Guard's handler was installed."""
-    raised: KeyboardInterrupt | None = None
-    """The interrupt that the handler has raised for that signal, if any."""
 
 
 def let_interrupts_in(loop: asyncio.AbstractEventLoop) -> bool:
@@ -70,7 +69,7 @@ def callback_failure() -> tuple[type[BaseException], ...]:
     the run, but must not skip the rest of the clean-up. Write `except callback_failure():`, which Python evaluates only
     after something was raised.
     """
-    return (KeyboardInterrupt,) if sys.exception() is _Kernel.raised else user_failure()
+    return (KeyboardInterrupt,) if sys.exception() is Stopper.interrupt else user_failure()
 
 
 def node_at_work(core: Turns) -> str | None:
@@ -135,23 +134,23 @@ class Guard:
         self._raised = error
         core = self._core()
         if core is not None and (node := node_at_work(core)) is not None:
-            core.fail(node, error)  # during a turn this only ends the turns, which is safe in a signal handler
+            core.fail(node, error, is_whole=True)  # this only ends the turns, which is safe in a signal handler
         raise error
 
-    def _fail(self, error: KeyboardInterrupt) -> None:
+    def _fail(self, error: KeyboardInterrupt, *, is_whole: bool = False) -> None:
         if (core := self._core()) is not None:
-            core.fail(self._node, error)
+            core.fail(self._node, error, is_whole=is_whole)
 
     def _after_signal(self, kernel_handler: Any) -> None:
         """Fail the run if the call was interrupted, and pass the signal on to the kernel's own handler."""
         if (interrupt := self._raised) is not None:
             self._raised = None
-            self._fail(interrupt)
+            self._fail(interrupt, is_whole=True)  # if it has cut a call short, that has been noted
         if _Kernel.at_work is not None:  # the outermost guard passes the signal on
             return
-        raised = _Kernel.raised
+        raised = Stopper.interrupt
         _Kernel.is_signalled = False
-        _Kernel.raised = None
+        Stopper.interrupt = None
         if not callable(kernel_handler):  # no cell is running
             return
         if raised is None:
@@ -167,5 +166,5 @@ def _on_signal(*_: object) -> None:
     blocked = now - _Kernel.since
     if blocked > STALL_SECONDS and (guard := _Kernel.at_work) is not None:
         _Kernel.since = now  # a second press must not hit the code that ends the run
-        _Kernel.raised = KeyboardInterrupt(f"it had blocked the kernel for {blocked:.1f} s")
-        guard.interrupt(_Kernel.raised)
+        Stopper.interrupt = KeyboardInterrupt(f"it had blocked the kernel for {blocked:.1f} s")
+        guard.interrupt(Stopper.interrupt)

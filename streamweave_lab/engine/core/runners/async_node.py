@@ -21,20 +21,21 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import cached_property, partial
 from itertools import groupby, takewhile
 from math import inf
-from typing import Any
+from typing import Any, cast
 
 from streamweave_lab.config.tuning import Arguments
-from streamweave_lab.engine.core.channel import Channel
+from streamweave_lab.engine.core.channel import Channel, Entry
 from streamweave_lab.engine.core.failures.contained_exits import is_loop_ending, start_task
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, NodeSnapshot, Turns
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.pending_calls import MOST_ABANDONED, SLOW_SECONDS, Call, CallWatch
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.facts import has_own_code
+from streamweave_lab.graph.items.stopping import Stopper
 from streamweave_lab.graph.node import Node
 
 _GRACE_SECONDS = 1.0
@@ -47,6 +48,7 @@ class _Slot:
     __slots__ = (
         "began",
         "came",
+        "channel",
         "done",
         "error",
         "is_timed_out",
@@ -58,6 +60,8 @@ class _Slot:
         "worker",
     )
 
+    channel: Channel
+    """The input that has brought the item."""
     began: float
     """When its call began."""
     timeout: float | None
@@ -205,10 +209,26 @@ class AsyncRunner(NodeRunner):
 
     def in_slots(self) -> int:
         """Return how many items in `slots` are still to be handled or sent. Any thread may call this."""
-        items = [slot for slot in tuple(self.slots) if slot.mark is None]
-        if "out" in self.outs:
-            return len(items)
-        return sum(1 for slot in items if not slot.done or slot.error is not None)  # a sink is done with the others
+        return sum(slot.mark is None and self._is_owed(slot) for slot in tuple(self.slots))
+
+    def _is_owed(self, slot: _Slot) -> bool:
+        """Return whether the item of a slot is still to be handled or sent. A sink is done when its call is."""
+        return "out" in self.outs or not slot.done or slot.error is not None
+
+    def finish_work(self) -> None:
+        """End the calls that are under way. A resume repeats those whose results have not left."""
+        self.cancel()
+
+    def in_progress(self) -> Iterator[tuple[Channel, Entry]]:
+        """Yield the items whose results have not left, and the watermarks and barriers between them."""
+        for slot in self.slots:
+            if slot.mark is not None:
+                yield slot.mark
+            elif self._is_owed(slot):
+                yield slot.channel, self._batch_of(slot)
+
+    def _batch_of(self, slot: Any) -> Batch:
+        return Batch([slot.item], None if slot.time is None else [slot.time])
 
     def step(self) -> int:
         """Send the results that are there, or else take in as many items as may be in flight."""
@@ -237,6 +257,8 @@ class AsyncRunner(NodeRunner):
         times = batch.times or [None] * len(batch.items)  # type: ignore[list-item]  # None: no event time
         now = self.core.clock.now()
         slots = [_Slot(item, time, None, now) for item, time in zip(batch.items, times, strict=True)]
+        for slot in slots:
+            slot.channel = self.reading
         self.slots.extend(slots)
         self.todo.extend(slots)
         self._wake(len(slots))
@@ -379,6 +401,8 @@ class AsyncRunner(NodeRunner):
                     raise
                 failure = error if slot.is_timed_out else RuntimeError("the work on this item cancelled itself")
             except KeyboardInterrupt as error:
+                if error is Stopper.interrupt and self.stopper.stops_for(slot.item, error, slot.time, is_inside=False):
+                    return  # the item stays in `slots`
                 self.core.fail(self.node.name, error, slot.item)
                 raise
             except BaseException as error:
@@ -505,6 +529,12 @@ class AsyncRunner(NodeRunner):
     def _send(self, ready: list[_Slot]) -> None:
         """Send the results of these slots, and reject the items whose calls have failed."""
         refused = [slot for slot in ready if slot.error is not None]
+        if refused and self.stopper.stops_at_errors:
+            first = refused[0]
+            left = ready[ready.index(first) :] if self.node.ordered else refused
+            self.slots.extendleft(reversed(left))
+            self.stopper.stops_for(first.item, cast("BaseException", first.error), first.time, is_inside=False)
+            ready, refused = (ready[: -len(left)] if self.node.ordered else ready), []
         if "out" in self.outs:
             good = [slot for slot in ready if slot.error is None]
             for timed, slots in groupby(good, lambda slot: slot.time is not None):

@@ -28,8 +28,10 @@ from streamweave_lab.engine.core.long_work import LongWork
 from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
 from streamweave_lab.engine.core.snapshots.own_state import OwnState
 from streamweave_lab.graph.batch import Batch, Failure, behind
-from streamweave_lab.graph.facts import facts_of
+from streamweave_lab.graph.facts import facts_of, overridden_hooks
+from streamweave_lab.graph.items.stopping import Stopper
 from streamweave_lab.graph.node import Node, configure_node
+from streamweave_lab.graph.supervision import ESCALATE
 from streamweave_lab.status.losses import (
     Loss,
 )
@@ -139,6 +141,9 @@ class RunnerBase:
     watermark_before: Callable[[float], float] | None = None
     """Returns the watermark before a result of this event time. Set if a later node needs that of each item."""
 
+    stopped_at: Failure[Any] | None = None
+    """The item at which the node has stopped, with its error."""
+
     reading: Channel
     """The input from which the node has got its latest batch."""
 
@@ -203,6 +208,8 @@ class RunnerBase:
         self.cost = TurnCost()
         self.taken = 0
         """Items of the turn in progress. They are lost if it fails."""
+        self.stopper = Stopper()
+        """Lets the node stop at an item that fails the run, once `let_stop` was called."""
         self.marking = False
         """Whether the turn in progress handles a watermark or a barrier. A failure then ends the run."""
         self.wakeup_due = False
@@ -267,7 +274,7 @@ class RunnerBase:
     @property
     def holds(self) -> int:
         """Items that were taken in and not yet sent on: kept by the node, or waiting for room on a full channel."""
-        held = self.node.holds
+        held = self.node.holds + sum(map(len, self.stopper.given_back))
         for channel in self.out_channels:
             if channel.waiting:
                 held += channel.left - channel.queued
@@ -277,6 +284,8 @@ class RunnerBase:
     def accepted(self) -> int:
         """Items that the node's hooks have got, and that were neither refused nor late."""
         unseen = self.node.holds if self.node._unseen_items_in else 0
+        if given_back := sum(map(len, self.stopper.given_back)):
+            unseen += given_back - 1  # the first is among the errors
         return sum(self.items_in.values()) - self.errors - self.late_items - unseen
 
     def seconds_run(self, now: float) -> float:
@@ -356,20 +365,37 @@ class RunnerBase:
 
     def reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
         """Count a failure, and send the item to the error port. If that is not connected, supervision decides."""
-        self.errors += 1
+        if error is Stopper.interrupt:  # neither the port nor supervision catches it
+            raise error
         self.core.failed_frames.free_with_next(error)  # so that tracebacks do not keep local variables alive
-        if isinstance(error, StopIteration):  # loops in C would take it for the end of the items
-            error = RuntimeError("the function raised StopIteration").with_traceback(error.__traceback__)
-        failure = Failure(self.node.name, item, error, None if time is None else float(time))  # not a BehindTime
-        kinds = self.error_kinds
-        kind = kind_of_error(error, kinds)
-        kinds[kind] = kinds.get(kind, 0) + 1
+        failure, kind = self._count_failure(item, error, time)
         if not self.outs.get("error"):
-            if self.core.restarts.tolerate(self, error, item, items=1):  # supervision may drop the item instead
+            if self.core.restarts.tolerate(self, failure.error, item, items=1):  # supervision may drop the item instead
                 return
             raise NodeFailed(failure)
         self.core.refused(failure, kind)  # for the run's report of rejected items
         self.send("error", [failure], None if time is None else [time], may_defer=False)
+
+    def let_stop(self) -> None:
+        """Have the node stop at an item that fails the run, because the run can keep its state."""
+        self.stopper = Stopper(self._fail_at)
+        is_supervised = self.core.graph.supervise.get(self.node.name, ESCALATE).policy != "escalate"
+        has_own_way = "reject" in overridden_hooks(self.node) and "reject" not in self.node.outputs
+        self.stopper.stops_at_errors = not (self.outs.get("error") or is_supervised or has_own_way)
+
+    def _fail_at(self, item: Any, error: BaseException, time: float | None) -> None:
+        failure, _ = self._count_failure(item, error, time)
+        self.stopped_at = self.stopped_at or failure
+        self.core.fail(self.node.name, failure.error, item, is_whole=True)
+
+    def _count_failure(self, item: Any, error: BaseException, time: float | None) -> tuple[Failure[Any], ErrorKind]:
+        self.errors += 1
+        if isinstance(error, StopIteration):  # loops in C would take it for the end of the items
+            error = RuntimeError("the function raised StopIteration").with_traceback(error.__traceback__)
+        kinds = self.error_kinds
+        kind = kind_of_error(error, kinds)
+        kinds[kind] = kinds.get(kind, 0) + 1
+        return Failure(self.node.name, item, error, None if time is None else float(time)), kind  # not a BehindTime
 
     def late(self, items: list[Any], times: list[float]) -> None:
         """Count late items and send them to the port `late`. If that is not connected, drop them and count that too."""

@@ -24,14 +24,14 @@ A last barrier with `suspend` ends the run but not the input: a later run contin
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import suppress
 from heapq import heappop, heappush
 from math import inf
 from typing import Any
 
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
-from streamweave_lab.engine.core.channel import Alignment, Channel
+from streamweave_lab.engine.core.channel import Alignment, Channel, Entry
 from streamweave_lab.engine.core.event_time.watermarks import Frontier
 from streamweave_lab.engine.core.failures.interrupts import callback_failure
 from streamweave_lab.engine.core.failures.reopening import Reopening, must_reopen
@@ -78,6 +78,8 @@ class NodeRunner(RunnerBase):
     def wired(self) -> None:
         """Finish the set-up, now that all channels are connected."""
         self.out_channels = [channel for channels in self.outs.values() for channel in channels]
+        if self.ins:
+            self.reading = self.ins[0]
         self.alignment = Alignment(self.ins) if len(self.ins) > 1 else None
         self.progress = Frontier(self.ins)
         """Tracks the watermarks of the inputs. Their minimum becomes `frontier`."""
@@ -161,6 +163,8 @@ class NodeRunner(RunnerBase):
         if self.node._emitted:
             self.node.flush()
         self.taken = 0
+        if not self.wakeup_due:  # else long work may still be in its loop
+            self.stopper.loop = None
         return n
 
     def process_singly(self, process: Callable[[str, Batch], None], port: str, batch: Batch) -> None:
@@ -169,7 +173,11 @@ class NodeRunner(RunnerBase):
             process(port, batch)
             return
         node = self.node
-        for item, time, before in zip(batch.items, plain_times(batch.times), watermarks_of(batch.times), strict=True):
+        timed = zip(batch.items, plain_times(batch.times), watermarks_of(batch.times), strict=True)
+        for done, (item, time, before) in enumerate(timed):
+            if self.stopper.has_stopped:
+                self.stopper.given_back.append(batch.split(done)[1])
+                return
             if before > self.frontier:
                 self.marking = True
                 self.frontier = node._item_time = before
@@ -224,6 +232,8 @@ class NodeRunner(RunnerBase):
 
     def promise(self, idle: bool) -> None:
         """Send the receivers a watermark if there is a new one, and tell them when all inputs have become `idle`."""
+        if self.stopper.has_stopped:  # it still owes results from before the frontier
+            return
         promised = self.node.frontier_out(self.frontier) if self.frontier > -inf else -inf
         if promised > self.promised or (self.idle and not idle):
             self.promised = max(promised, self.promised)
@@ -239,6 +249,8 @@ class NodeRunner(RunnerBase):
 
     def meet(self, barrier: Barrier) -> None:
         """Configure the node or finish it, because every input has met `barrier`, and pass the barrier on."""
+        if self.stopper.has_stopped:
+            return
         if barrier.last and not barrier.suspend:
             self.node._item_time = self.frontier if self.frontier > -inf else None
             if not self.has_nothing_to_finish:
@@ -278,6 +290,8 @@ class NodeRunner(RunnerBase):
 
     def _pass_last(self, barrier: Barrier, *, ends: bool = True) -> None:
         """Pass the last barrier on. With `ends`, close the node too, unless items still wait for room."""
+        if self.stopper.has_stopped:  # in `finished`, which the run that continues must call again
+            return
         if self._doubts is not None:
             self._doubts.input_ended()  # warns of fields that the node's expressions have found in no row
         if not barrier.suspend:
@@ -292,6 +306,8 @@ class NodeRunner(RunnerBase):
 
     def _pass(self, barrier: Barrier) -> None:
         """Pass on a barrier that is not the last one."""
+        if self.stopper.has_stopped:  # items from before the barrier are left
+            return
         if barrier.snapshot:
             self.core.take_snapshot(self)
         self._mark_all(barrier)
@@ -302,6 +318,16 @@ class NodeRunner(RunnerBase):
         if self.frontier > self.promised:
             self.promised = self.frontier
             self._mark_all(Watermark(self.frontier))
+
+    # When a node of the run has stopped at a failed item
+
+    def finish_work(self) -> None:
+        """Do the rest of the long work now, however full the outputs are."""
+        self.long_work.finish(inf)
+
+    def in_progress(self) -> Iterator[tuple[Channel, Entry]]:
+        """Yield what the node has taken from its inputs and has not dealt with, in order."""
+        return iter(())
 
     # Restarting after a failure
 

@@ -18,6 +18,7 @@ from collections import deque
 from collections.abc import Iterable
 from typing import Any
 
+from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.pending_calls import MOST_ABANDONED, SLOW_SECONDS, Call
@@ -39,10 +40,11 @@ _SECONDS_BETWEEN_LOSSES = 1.0
 class _Slot:
     """A batch that was taken in, and its results. Several small ones are sent to a worker together."""
 
-    __slots__ = ("batch", "came", "done", "error", "failed", "mark", "out")
+    __slots__ = ("batch", "came", "channel", "done", "error", "failed", "mark", "out")
 
-    def __init__(self, batch: Batch, came: float) -> None:
+    def __init__(self, batch: Batch, channel: Channel, came: float) -> None:
         self.batch = batch
+        self.channel = channel
         self.came = came
         """When the batch was taken in."""
         self.done = False
@@ -119,7 +121,7 @@ class WorkersRunner(AsyncRunner):
                 self._start_worker()
         if self._program is None or self._program.function is not self.map.logic:  # a new configuration rebinds it
             self._program = Program(self.map.logic, self.map.on == "processes")
-        slot: Any = _Slot(batch, self.core.clock.now())
+        slot: Any = _Slot(batch, self.reading, self.core.clock.now())
         self.slots.append(slot)
         self.todo.append(slot)
         self.items_inside += len(batch.items)
@@ -235,8 +237,11 @@ class WorkersRunner(AsyncRunner):
         # `taken` counts the items that would be lost if the run failed at this point.
         self.taken = sum(len(slot.batch.items) for slot in ready)
         self.items_inside -= self.taken
-        for slot in ready:
+        for number, slot in enumerate(ready):
             batch, times = slot.batch, slot.batch.times
+            if slot.failed and self.stopper.stops_at_errors:
+                self._stop_in(ready[number:])
+                return
             if times is not None and slot.failed:
                 failed_indexes = {index for index, _ in slot.failed}
                 times = [time for index, time in enumerate(times) if index not in failed_indexes]
@@ -245,6 +250,21 @@ class WorkersRunner(AsyncRunner):
             for index, error in slot.failed:
                 self.reject(batch.items[index], error, None if batch.times is None else batch.times[index])
                 self.taken -= 1
+
+    def _stop_in(self, slots: list[Any]) -> None:
+        """Send the results before the first failed item of the first slot, and keep all other items for a resume."""
+        first = slots[0]
+        index, error = first.failed[0]
+        done, first.batch = first.batch.split(index)
+        self.send("out", first.out[:index], done.times)
+        self.slots.extendleft(reversed(slots))
+        self.items_inside += self.taken - index
+        self.taken = 0
+        self.stopper.stops_for(first.batch.items[0], error, is_inside=False)
+
+    def _batch_of(self, slot: Any) -> Batch:
+        batch: Batch = slot.batch
+        return batch
 
     def _end(self) -> None:
         """End the node when its last worker has ended."""

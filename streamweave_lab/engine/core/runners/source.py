@@ -23,7 +23,7 @@ A *drill* is a fault that a user causes on purpose.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import tzinfo
 from math import inf
 from typing import Any, Protocol, cast
@@ -72,6 +72,9 @@ class SourceRunner(NodeRunner):
 
     empty_seconds = 0.001
     """Seconds until a source that answered with an empty list is polled again."""
+
+    read_earlier: Sequence[Batch] = ()
+    """The items that a failed run had read from this source and not sent. They come first."""
 
     trail: Trail | None = None
     """Remembers the event times that were sent. Set if a node after the source measures how late items come."""
@@ -229,6 +232,14 @@ class SourceRunner(NodeRunner):
         if self.source._advances_after is not None:  # the seconds given to `advance_when_silent`
             self.silence = Silence(self.source._advances_after, self.core.clock.now())
             self._watch_for_silence()
+        unsent, self.read_earlier = self.read_earlier, ()
+        for batch in unsent:
+            self.deliver(batch.items)
+
+    def let_stop(self) -> None:
+        """Have the source also stop at an item without a valid event time."""
+        super().let_stop()
+        self.watermarker.stopper = self.stopper
 
     def step(self) -> int:
         """Bring in the items that are there. Return their number, with those that the source has refused."""
@@ -368,7 +379,7 @@ class SourceRunner(NodeRunner):
         if self.node._emitted:  # items that the node has emitted and not sent yet
             self.node.flush()
         if barrier.last:
-            if self.newest > self.promised and not barrier.suspend:
+            if self.newest > self.promised and not barrier.suspend and not self.stopper.has_stopped:
                 self.frontier = self.promised = self.newest
                 self._mark_all(Watermark(self.newest))
             self.is_complete = not barrier.suspend
@@ -526,6 +537,8 @@ class SourceRunner(NodeRunner):
 
     def _promise(self, newest: float) -> None:
         """Send the watermark that an item with this event time would cause."""
+        if self.stopper.has_stopped:  # it still has items from before
+            return
         self.watermarker.newest = newest
         self.frontier = self.promised = max(self.promised, self.watermarker.watermark)
         self._mark_all(Watermark(self.promised))

@@ -136,7 +136,8 @@ class SplitsRunner(SourceRunner):
         splits = self._timed_splits
         self.watermarker.time_cap = inf if splits is None else splits.low
         known_times = None
-        if splits and not self._copies_lists and type(items) is list:  # merging the splits has calculated them already
+        # Merging the splits has calculated them already, unless the items are from an earlier run.
+        if splits and not self._copies_lists and type(items) is list and splits.merge.sent:
             known_times = splits.merge.last_times()
         super()._deliver_stamped(items, known_times)
         self._advance_without_items()

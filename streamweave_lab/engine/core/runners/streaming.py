@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from streamweave_lab.engine.core.runners.node import NodeRunner
 
+_SECONDS_TO_FINISH = 0.5
+
 
 class StreamingRunner(NodeRunner):
     """Gives its node one item at a time, and closes the work on it when no later node needs more results."""
@@ -15,6 +17,10 @@ class StreamingRunner(NodeRunner):
             self.long_work.drop()
             self.node.holds = 0
         return super().step()
+
+    def finish_work(self) -> None:
+        """Send the other results of the present item. Raises: TimeoutError if they may be endless."""
+        self.long_work.finish(_SECONDS_TO_FINISH)
 
     def _is_wanted(self) -> bool:
         """Return whether the results can still reach an end of the graph. The node's port `error` does not count."""

@@ -139,9 +139,19 @@ class AsyncRetryRunner(AsyncRunner, WaitingRunner):
 
     def _send(self, ready: list[_Slot]) -> None:
         """Send the results of these attempts, except for failures that the node will try again."""
+        retries = [slot for slot in ready if slot in self.node._in_flight]
         settled = []
         for slot in ready:
             will_retry = self.node._end_attempt(slot, slot.item, slot.time, slot.error)
             if not will_retry:
                 settled.append(slot)
         super()._send(settled)
+        if self.stopper.has_stopped:  # some are back in `slots`
+            self.node._in_flight.update(dict.fromkeys(retries, 0))
+
+    def finish_work(self) -> None:
+        """End the attempts. Repeated ones wait in the node again, because watermarks have passed their items."""
+        super().finish_work()
+        for slot in [slot for slot in self.slots if slot in self.node._in_flight]:
+            self.slots.remove(slot)
+            self.node._postpone(self.node._alarm.now(), slot.item, slot.time, self.node._in_flight.pop(slot))

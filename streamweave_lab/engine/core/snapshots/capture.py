@@ -28,19 +28,15 @@ from streamweave_lab.engine.core.snapshots.code_marks import CODE, code_at_the_s
 from streamweave_lab.engine.core.snapshots.kept_counts import continue_counts, counts_of
 from streamweave_lab.engine.core.snapshots.made_with import marks_of
 from streamweave_lab.engine.core.snapshots.older_classes import fitted_to_the_items, warn_of_mixed_classes
+from streamweave_lab.engine.core.snapshots.unread import OWN_INPUT, UNREAD, from_entry
 from streamweave_lab.errors import StateError, user_failure
-from streamweave_lab.graph.batch import Batch, Watermark
+from streamweave_lab.graph.batch import Watermark
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.supervision import ESCALATE
 from streamweave_lab.operators.values.copies import at_once, copy_state
 from streamweave_lab.showing import show_error
 
-UNREAD = "unread"
-"""The key of what was on its way to a node when it moved to another shard of a cluster.
-
-The value has a list for each input, whose entries are `[items, times]` or `[watermark]`.
-"""
 UNSAVED = "unsaved"
 """The key of the names of attributes that the node has changed, and that its snapshot leaves out."""
 FINISHED = "finished"
@@ -141,18 +137,27 @@ def restore(core: Restorable, runner: NodeRunner, kept: NodeSnapshot) -> None:
             runner.progress.promise(channel, watermark)  # `progress` combines the watermarks of the inputs
         if idle:
             runner.progress.idle(channel)
-        for entry in marks.get(UNREAD, {}).get(channel.name, ()):
-            is_batch = len(entry) > 1
-            channel.put(Batch(*copy_state(entry)) if is_batch else Watermark(entry[0]))
+        for waiting in _unread(runner, kept, channel.name):
+            channel.put(waiting)
     _update_new_edges(runner)
     if isinstance(runner, SourceRunner):
         runner.watermarker.newest = runner.newest = marks["newest"]
+        runner.read_earlier = _unread(runner, kept, OWN_INPUT)
         seek_source(runner.source, kept)
     elif runner.index in core.sinks:
         if runner.frontier > -inf:
             core.progress.promise(runner.index, runner.frontier)
         if runner.idle:
             core.progress.idle(runner.index)
+
+
+def _unread(runner: NodeRunner, kept: NodeSnapshot, edge: str) -> list[Any]:
+    """Return copies of the batches and watermarks that were on their way to a node on this edge."""
+    entries = kept.marks.get(UNREAD, {}).get(edge, ())
+    if any(len(entry) > 2 for entry in entries):
+        for window in runner.core.row_judging_windows:
+            window.rows_behind = True
+    return [from_entry(copy_state(entry)) for entry in entries]
 
 
 def migrated(node: Node, kept: NodeSnapshot) -> Any:

@@ -16,6 +16,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.graph.items.item_fields import fields_or_none
+from streamweave_lab.graph.items.stopping import each_item
 from streamweave_lab.graph.node import Node
 from streamweave_lab.showing import show
 
@@ -52,7 +53,7 @@ class FlatRows:
         """Learn from a batch that has arrived. Reject the items without fields, and return the others."""
         usable = []
         times = batch.times
-        for index, item in enumerate(batch.items):
+        for index, item in enumerate(each_item(self._node, batch.items, times)):
             try:
                 self.learn(port, item)
                 usable.append(index)

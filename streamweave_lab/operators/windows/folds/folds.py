@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import builtins
 from collections.abc import Callable, Mapping
+from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from functools import partial, reduce
@@ -102,6 +103,18 @@ class Fold(Generic[I, V]):
     """
     with_of: Callable[[Any], Fold[Any, Any]] | None = field(default=None, repr=False, compare=False)
     """For a fold of this package: returns the same fold for another `of`. It is used when a `sw.setting` changes."""
+
+    @property
+    def changes_in_place(self) -> bool:
+        """Whether a user's function gets an accumulator that it can change before it raises."""
+        if self.parts:
+            return any(part.changes_in_place for part in self.parts.values())
+        return self.name in ("", "fold") and can_change(self.initial)
+
+
+def can_change(value: object) -> bool:
+    """Return whether a value can be changed in place. If not, `deepcopy` returns the very same object."""
+    return deepcopy(value) is not value
 
 
 def fold(initial: V, f: Callable[[V, S], V], *, merge: Callable[[V, V], V] | None = None) -> Fold[S, V]:

@@ -13,6 +13,7 @@ its rows are late. The rows are then grouped by slice and key, and each group up
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -34,7 +35,7 @@ def take_sliced(state: SlicedState, columns: Columns, times: Times) -> None:
     """Add each row to its slice, with the same result as `state.take` has for rows. Raises: NeedsRows."""
     if cuts := _cuts(state, times):
         # Each part between two cuts goes to `_take`. `take_part` falls back to rows for a part that needs them.
-        state.take_between(cuts, len(columns), lambda part: take_part(state, _take, columns[part], times[part]))
+        state.take_between(cuts, columns, times, partial(take_part, state, _take))
     else:
         _take(state, columns, times)
 

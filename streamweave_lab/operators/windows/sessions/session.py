@@ -23,8 +23,8 @@ from itertools import chain, takewhile
 from math import inf, isfinite
 from typing import Any
 
-from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.items.stopping import item_failure, with_times
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.contents.facts import Held, Items
 from streamweave_lab.operators.contents.state_views import SeveralView, StateView
@@ -150,14 +150,14 @@ class SessionState(WindowState):
         partly_late: list[tuple[Any, float]] = []
         key_of = touching(self._table, self.options.key)
         closed_until = self._closed_until
-        for item, time in zip(batch.items, batch.times, strict=True):
+        for item, time in with_times(self.node, batch.items, batch.times):
             try:
                 key = key_of(item)
                 if not self._put(key, item, time):
                     late.append((item, time))
                 elif time < closed_until and self._has_missed_a_session(key, time):
                     partly_late.append((item, time))
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, time)
         self.send_late(late, partly_late)
 

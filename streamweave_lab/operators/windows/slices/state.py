@@ -22,8 +22,8 @@ from itertools import count
 from math import inf
 from typing import Any, NamedTuple
 
-from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch, BehindTime
+from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.contents.state_views import StateView
@@ -93,7 +93,7 @@ class SlicedState(SlidingState):
         # A BehindTime is a time that was behind its source's watermark. The engine knows whether there may be any.
         may_be_behind = self.node._outbox_for("take").rows_behind
         if may_be_behind and (cuts := self.cuts(_behind(times))):
-            self.take_between(cuts, len(items), lambda part: self.take_rows(items[part], times[part]))
+            self.take_between(cuts, items, times, self.take_rows)
         else:
             self.take_rows(items, times)
 
@@ -116,20 +116,24 @@ class SlicedState(SlidingState):
                 sent_until = ended
         return cuts
 
-    def take_between(self, cuts: list[Cut], length: int, take: Callable[[slice], None]) -> None:
-        """Take the parts of a batch, and send the windows that are due between them."""
+    def take_between(self, cuts: list[Cut], items: Any, times: Any, take: Callable[[Any, Any], None]) -> None:
+        """Take the parts of a batch of rows or columns, and send the windows that are due between them."""
+        stopper, length = stopper_of(self.node), len(items)
 
         def taking(start: int, end: int) -> Iterator[None]:
             self.node.holds -= end - start
-            if start < end:
-                take(slice(start, end))
+            if stopper.given_back:
+                stopper.given_back.append(Batch(items[start:end], times[start:end]))
+            elif start < end:
+                take(items[start:end], times[start:end])
             yield
 
         self.node.holds += length  # the parts wait in the node until their turn
         start = 0
         for end, watermark in cuts:
             do_in_turns(self.node, taking(start, end))  # it waits until the windows of the last cut are sent
-            self.advance(watermark)
+            if not stopper.given_back:
+                self.advance(watermark)
             start = end
         do_in_turns(self.node, taking(start, length))
 
@@ -162,7 +166,7 @@ class SlicedState(SlidingState):
         late: list[tuple[Any, float]] = []
         partly_late: list[tuple[Any, float]] = []
         start, end, time_slice, windows, misses_some = Place(inf, -inf, None)  # no time is within these bounds
-        for item, time in zip(items, times, strict=True):
+        for item, time in with_times(self.node, items, times):
             try:
                 if not (start <= time and time < end):
                     place = places.get(time // cell_seconds)
@@ -183,7 +187,7 @@ class SlicedState(SlidingState):
                         self._add_pane(time_slice, k, step(self.initial[k], item))
                     else:
                         time_slice.panes[k] = entry[0], step(entry[1], item)
-            except user_failure() as error:
+            except item_failure() as error:
                 self.reject(item, error, time)
                 continue
             if time_slice is not None:
@@ -247,6 +251,8 @@ class SlicedState(SlidingState):
 
     def _advancing(self, frontier: float) -> Iterator[DuePane | None]:
         """Yield the panes that are due at `frontier`: those of whole windows, and then those merged from slices."""
+        if stopper_of(self.node).given_back:  # those items come before this frontier
+            return
         yield from self._closing_whole(self.windows.advance(frontier))
         until = self.grid.first_after(self.windows.frontier)
         for number in self._slices.windows(self.first_sliced, until):

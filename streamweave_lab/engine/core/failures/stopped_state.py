@@ -1,0 +1,65 @@
+"""Take the state of a run whose node has stopped at a failed item.
+
+No barrier can pass that item. So each node is captured as it is, and what waits on its inputs goes into its snapshot.
+Barriers among that are left out: a run that resumes sends its own, and a source that had ended ends again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from math import inf, nextafter
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.core.snapshots.capture import capture
+from streamweave_lab.engine.core.snapshots.unread import FAILED, OWN_INPUT, UNREAD, entry_of
+from streamweave_lab.graph.batch import Barrier, Batch, Watermark
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.core.runners.node import NodeRunner
+    from streamweave_lab.engine.core.turns import Core
+
+
+def settle(core: Core) -> None:
+    """Let the nodes finish the work that they have begun, and have the sources give up what they have read.
+
+    If that fails, `core.is_whole` is False afterwards, or the error is raised.
+    """
+    core.missing = set()  # a barrier that is under way must not become a checkpoint
+    with core.between_turns():
+        for runner in core.runners:
+            runner.finish_work()
+        core.end_sources(suspend=True)
+
+
+def snapshots_with_inputs(core: Core) -> dict[str, NodeSnapshot]:
+    """Return the snapshot of each node, with all that it has yet to process. Call `settle` first."""
+    snapshots = {}
+    for runner in core.runners:
+        snapshots[runner.node.name] = snapshot = core.final_snapshots.get(runner.node.name) or capture(
+            runner, is_final=True
+        )
+        unread: dict[str, list[Any]] = {}
+        for edge, waiting in _waiting_for(runner):
+            unread.setdefault(edge, []).append(entry_of(waiting))
+        if unread:
+            snapshot.marks[UNREAD] = unread
+        if runner.stopper.has_stopped:
+            snapshot.marks[FAILED] = True
+        if runner.stopper.is_inside and runner.ins:  # so that the node acts on its last watermarks again
+            snapshot.marks["frontier"] = nextafter(runner.frontier, -inf)
+    return snapshots
+
+
+def _waiting_for(runner: NodeRunner) -> Iterator[tuple[str, Batch | Watermark]]:
+    """Yield what a node has yet to process, in order, each with the name of its edge."""
+    for channel in runner.ins if runner.stopper.is_inside else ():
+        yield channel.name, Watermark(channel.watermark)
+        if channel.idle:
+            yield channel.name, Watermark(None)
+    for batch in runner.stopper.given_back:
+        yield runner.reading.name if runner.ins else OWN_INPUT, batch
+    queued = ((channel, entry) for channel in runner.ins for entry in (*channel.queue, *channel.waiting))
+    for channel, entry in (*runner.in_progress(), *queued):
+        if not isinstance(entry, Barrier):
+            yield channel.name, entry

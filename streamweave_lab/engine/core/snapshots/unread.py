@@ -1,0 +1,56 @@
+"""The items and watermarks that were on their way to a node, as a part of its snapshot.
+
+A barrier leaves nothing behind it, so an ordinary checkpoint has none. They come from a run that has stopped at a
+failed item, and from a node that has moved to another shard. The form is stored, so it must not change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from math import inf
+from typing import Any
+
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.graph.batch import Batch, BehindTime, Watermark, behind, plain_times, watermarks_of
+from streamweave_lab.graph.on_columns import as_rows
+
+UNREAD = "unread"
+"""The key in a snapshot's `marks`. The value has a list of entries for each input, by the name of its edge.
+
+An entry is `[watermark]`, `[items, times]`, or `[items, times, watermarks]` if the times carry watermarks.
+"""
+OWN_INPUT = ""
+"""Stands for the edge of a source's own items, which it has read and not sent."""
+FAILED = "failed"
+"""The key of a flag in the `marks` of the node at which the run has stopped."""
+
+
+def entry_of(waiting: Batch | Watermark) -> list[Any]:
+    """Return a batch or a watermark as plain data."""
+    if isinstance(waiting, Watermark):
+        return [waiting.time]
+    rows = as_rows(waiting)
+    if rows.times is None or BehindTime not in map(type, rows.times):
+        return [rows.items[:], rows.times and rows.times[:]]
+    return [rows.items[:], plain_times(rows.times), watermarks_of(rows.times)]
+
+
+def from_entry(entry: list[Any]) -> Batch | Watermark:
+    """Return what `entry_of` was given."""
+    match entry:
+        case [items, times, watermarks]:
+            marked = zip(times, watermarks, strict=True)
+            return Batch(items, [time if before == -inf else behind(time, before) for time, before in marked])
+        case [items, times]:
+            return Batch(items, times)
+    return Watermark(entry[0])
+
+
+def items_in(entries: Iterable[list[Any]]) -> int:
+    """Return how many items these entries have."""
+    return sum(len(entry[0]) for entry in entries if len(entry) > 1)
+
+
+def waiting_items(snapshots: Mapping[str, NodeSnapshot]) -> int:
+    """Return how many items are on their way to these nodes."""
+    return sum(items_in(entries) for each in snapshots.values() for entries in each.marks.get(UNREAD, {}).values())
