@@ -13,7 +13,6 @@ import sys
 import traceback
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import NoReturn
 
 from streamweave_lab.cli.exit_codes import Exit
@@ -30,8 +29,8 @@ from streamweave_lab.errors import (
     StoreHeldError,
     StreamweaveError,
 )
-from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.showing import did_you_mean, how_many, some_of
+from streamweave_lab.tracebacks.own_line import Owner, own_place, owner_of
 
 CLI_OPTIONS = {
     r"start without resume=": "start with --fresh",
@@ -54,8 +53,6 @@ CLI_OPTIONS = {
 
 A test finds entries that no message matches any more.
 """
-
-_STDLIB = Path(traceback.__file__).parent
 
 _PERMANENT_ERRORS = (FileExistsError, FileNotFoundError, IsADirectoryError, NotADirectoryError, PermissionError)
 """Errors of the system that waiting does not cure: somebody must change a file or a permission."""
@@ -147,16 +144,7 @@ def _user_code_that_exits(error: SystemExit) -> str:
     The exit code of such a call says nothing about a run: a library's `main()` exits with 0 after showing its help.
     """
     frames = traceback.extract_tb(error.__traceback__)
-    if isinstance(error, EndedBySignal) or not frames or _is_in_package(frames[-1].filename):
+    if isinstance(error, EndedBySignal) or not frames or owner_of(frames[-1].filename) is Owner.PACKAGE:
         return ""
-    user_frames = [frame for frame in frames if not _is_in_package(frame.filename) and not _is_library(frame.filename)]
-    caller = user_frames[-1] if user_frames else frames[-1]
-    return f"{caller.filename}, line {caller.lineno}"
-
-
-def _is_in_package(file: str) -> bool:
-    return Path(file).is_relative_to(PACKAGE_FOLDER)
-
-
-def _is_library(file: str) -> bool:
-    return "site-packages" in file or Path(file).is_relative_to(_STDLIB)
+    file, line = own_place(error)
+    return f"{file}, line {line}"

@@ -19,7 +19,6 @@ import inspect
 import os
 import pkgutil
 import sys
-import traceback
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -38,7 +37,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.checks import skipping_file_checks
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.installation import PACKAGE_FOLDER
+from streamweave_lab.tracebacks.own_line import Owner, own_place, owner_of
 from streamweave_lab.typehints import signature_of
 
 
@@ -200,15 +199,11 @@ def blame_user_code(spec: Spec) -> Iterator[None]:
 
 
 def _error_location(error: BaseException) -> str:
-    """Return the innermost place of an error outside this package, as "a.py, line 3: "; "" if there is none."""
+    """Return the user's line that led to an error, as "a.py, line 3: "; "" if there is none."""
     if isinstance(error, SyntaxError) and error.filename and error.lineno:
         return f"{error.filename}, line {error.lineno}: "
-    package_folder = str(PACKAGE_FOLDER)
-    for frame in reversed(traceback.extract_tb(error.__traceback__)):
-        # A name in angle brackets, such as "<string>", is not a file.
-        if not frame.filename.startswith((package_folder, "<")) and "importlib" not in frame.filename:
-            return f"{frame.filename}, line {frame.lineno}: "
-    return ""
+    file, line = own_place(error)
+    return f"{file}, line {line}: " if owner_of(file) in (Owner.USER, Owner.THIRD_PARTY) else ""
 
 
 def _error_text(error: BaseException) -> str:

@@ -16,7 +16,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
 from pathlib import Path
-from traceback import extract_tb
 from typing import Any, TypeVar
 
 from pydantic import BaseModel, ValidationError
@@ -64,6 +63,7 @@ from streamweave_lab.config.tuning import (
 )
 from streamweave_lab.errors import ConfigError, user_failure
 from streamweave_lab.showing import show_error
+from streamweave_lab.tracebacks.own_line import own_place
 
 M = TypeVar("M", bound=BaseModel)
 
@@ -251,9 +251,9 @@ class Layers:
     def _describe_failure(self, error: BaseException) -> str:
         """Return the error and where it was raised; only its type if its text could quote a secret."""
         may_quote_secret = any(leaf.holds_secret for leaf in self.leaves.values())
-        frame = extract_tb(error.__traceback__)[-1]
+        file, line = own_place(error)
         description = type(error).__name__ if may_quote_secret else show_error(error)
-        return f"{description}, in {frame.filename}, line {frame.lineno}"
+        return f"{description}, in {file}, line {line}"
 
     def _describe_place(self, field: str) -> str:
         """Return the end of a sentence: where a field or the section around it was set, or that it was not."""

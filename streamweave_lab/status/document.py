@@ -67,12 +67,12 @@ class RefusedItem(_Document):
 
 
 class RefusalStatus(_Document):
-    """The items that a node refused with one kind of error: the same class, raised in the same line."""
+    """The items that a node refused with one kind of error: the same class, from the same line."""
 
     kind: str
     """The class, such as "ValueError"; "other errors" for all that came after a node's first ten kinds."""
     place: str
-    """Where it was raised, such as "flights.py:12"; empty if that is not known."""
+    """The user's line that led to it, such as "flights.py:12"; empty if that is not known."""
     count: int
     traceback: str | None = None
     """The traceback of the first of these items."""

@@ -11,7 +11,6 @@ and cause, and `status.drain` is None unless a drain was requested.
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
@@ -19,6 +18,7 @@ from streamweave_lab.showing import duration
 from streamweave_lab.status.condition import reasons_of
 from streamweave_lab.status.losses import advice_of, by_the_end, losses_text
 from streamweave_lab.status.run_end import RunEnd
+from streamweave_lab.tracebacks.own_line import Owner, frames_in, owner_of
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import EventStatus, Status
@@ -44,7 +44,6 @@ _END_BY_STOP_CAUSE: dict[str, End] = {
     "not_suspended": "not_suspended",
 }
 _END_EVENTS = frozenset({"run.stopped", *_END_BY_EVENT})
-_TRACEBACK_FRAME = re.compile(r'File "([^"]+)", line (\d+), in (.+)')
 
 
 def how_ended(status: Status) -> End | None:
@@ -125,11 +124,11 @@ def failure_of(status: Status) -> EventStatus | None:
 
 
 def failed_at(status: Status) -> list[tuple[str, int, str]]:
-    """Return the file, line and function of each frame in the traceback of a run's failure."""
+    """Return the file, line and function of each frame of a run's failure, down to the user's line."""
     failed = failure_of(status)
     if failed is None or not failed.traceback:
         return []
-    return [(file, int(line), name) for file, line, name in _TRACEBACK_FRAME.findall(failed.traceback)]
+    return frames_in(failed.traceback)
 
 
 def _newest_events(status: Status) -> dict[str, EventStatus]:
@@ -178,7 +177,7 @@ def ended_text(status: Status) -> str:
 def _raised_at(status: Status) -> str:
     """Return a clause that names the last line of the user's own code before the error; "" if there is none."""
     for file, line, function in reversed(failed_at(status)):
-        if "streamweave_lab/" not in file.replace("\\", "/"):
+        if owner_of(file) is not Owner.PACKAGE:
             return f"; raised in {file}, line {line}, in {function}"
     return ""
 

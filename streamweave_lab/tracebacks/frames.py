@@ -9,34 +9,22 @@ error was raised.
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Sequence
-from enum import Enum, auto
 from opcode import opmap
 from types import TracebackType
 from typing import TypeVar
 
 from streamweave_lab.errors import RunFailedError, StreamweaveError
 from streamweave_lab.installation import PACKAGE
+from streamweave_lab.tracebacks.own_line import Owner, file_of, own_index, owner_of
 
 E = TypeVar("E", bound=BaseException)
 
-_USER_LIKE_MODULES = (f"{PACKAGE}.examples", f"{PACKAGE}.runbooks")
-"""These use the package as a user's program does."""
 _TESTING_MODULE = f"{PACKAGE}.testing"
 """Its assertions test the user's code. Any other assertion of the package that fails is a bug."""
 _VALUE_CHECKING_MODULES = (f"{PACKAGE}.graph.fields", "pydantic")
 """These evaluate expressions and check settings with the user's values, so a ValueError in them is no bug."""
 _TYPICAL_OF_BUGS = (AssertionError, AttributeError, LookupError, NameError, TypeError)
-
-
-class _Owner(Enum):
-    """Whose code a frame runs."""
-
-    PACKAGE = auto()
-    STANDARD_LIBRARY = auto()
-    THIRD_PARTY = auto()
-    USER = auto()
 
 
 def without_own_frames(error: E) -> E:
@@ -66,15 +54,15 @@ def without_own_frames(error: E) -> E:
 def failing_call(error: BaseException) -> TracebackType | None:
     """Return the traceback from the function that this package has called down to the last line of the user's code.
 
-    If the package has called a library's function directly, such as `json.loads`, return all frames of that function.
+    If the package has called a library's function directly, such as `json.loads`, return its frames in Python.
     Return None if only this package was at work, or functions that are not written in Python.
     """
     entries = _entries(error)
-    user_indexes = [index for index, entry in enumerate(entries) if _owner(entry) is _Owner.USER]
-    if user_indexes:
-        return _as_traceback(_without_package_entries(entries[: user_indexes[-1] + 1]))
-    library_entries = [entry for entry in entries if _owner(entry) is not _Owner.PACKAGE]
-    package_entry_count = len(entries) - len(library_entries)
+    index = own_index(list(map(file_of, entries)))
+    if index is not None and _owner(entries[index]) is Owner.USER:
+        return _as_traceback(_without_package_entries(entries[: index + 1]))
+    library_entries = [entry for entry in entries if _owner(entry) not in (Owner.PACKAGE, Owner.COMPILED)]
+    package_entry_count = sum(_owner(entry) is Owner.PACKAGE for entry in entries)
     is_direct_call = package_entry_count <= 1  # only the frame that made the call and caught the error
     return _as_traceback(library_entries) if is_direct_call else None
 
@@ -83,7 +71,7 @@ def _is_understandable(error: BaseException, entries: Sequence[TracebackType]) -
     """Return whether this package has raised the error on purpose, or the system or an interrupt has caused it."""
     if isinstance(error, StreamweaveError | OSError) or not isinstance(error, Exception):
         return True
-    if not entries or _owner(entries[-1]) is not _Owner.PACKAGE:
+    if not entries or _owner(entries[-1]) is not Owner.PACKAGE:
         return False
     last = entries[-1]
     if isinstance(error, AssertionError):
@@ -97,11 +85,11 @@ def _is_understandable(error: BaseException, entries: Sequence[TracebackType]) -
 def _is_understandable_cause(effect: BaseException, cause: BaseException, entries: Sequence[TracebackType]) -> bool:
     """Return whether `cause`, with its `entries`, needs no frames of the package. It has led to the error `effect`."""
     owners = [_owner(entry) for entry in entries]
-    if owners.count(_Owner.PACKAGE) <= 1:  # the package expected it, and caught it right at the call
+    if owners.count(Owner.PACKAGE) <= 1:  # the package expected it, and caught it right at the call
         return True
-    if _Owner.USER in owners:
+    if Owner.USER in owners:
         innermost_first = owners[::-1]
-        return innermost_first.index(_Owner.USER) < innermost_first.index(_Owner.PACKAGE)  # the user's code raised it
+        return innermost_first.index(Owner.USER) < innermost_first.index(Owner.PACKAGE)  # the user's code raised it
     # No code of the user's took part. If such an error has failed a whole run, it may well be a bug.
     return not isinstance(effect, RunFailedError) and not isinstance(cause, _TYPICAL_OF_BUGS)
 
@@ -112,23 +100,19 @@ def _without_package_entries(entries: Sequence[TracebackType]) -> list[Traceback
     is_package_work = False
     for entry in entries:
         owner = _owner(entry)
-        is_package_work = owner is _Owner.PACKAGE or (is_package_work and owner is _Owner.STANDARD_LIBRARY)
+        is_package_work = owner is Owner.PACKAGE or (is_package_work and owner is Owner.STANDARD_LIBRARY)
         if not is_package_work:
             kept.append(entry)
     return kept
 
 
-def _owner(entry: TracebackType) -> _Owner:
-    file = entry.tb_frame.f_code.co_filename
-    module = _module_name(entry)
-    package = module.partition(".")[0]
-    if module.startswith(_USER_LIKE_MODULES):
-        return _Owner.USER
-    if package == PACKAGE or (package == "pydantic" and _is_method_of_config(entry)):
-        return _Owner.PACKAGE
-    if package in sys.stdlib_module_names:
-        return _Owner.STANDARD_LIBRARY
-    return _Owner.THIRD_PARTY if "site-packages" in file or "dist-packages" in file else _Owner.USER
+def _owner(entry: TracebackType) -> Owner:
+    """Return whose code a frame runs. Generated code is this package's if its module is, and else may be the user's."""
+    owner = owner_of(file_of(entry))
+    package = _module_name(entry).partition(".")[0]
+    if owner is not Owner.USER and (package == PACKAGE or (package == "pydantic" and _is_method_of_config(entry))):
+        return Owner.PACKAGE
+    return Owner.USER if owner is Owner.GENERATED else owner
 
 
 def _module_name(entry: TracebackType) -> str:

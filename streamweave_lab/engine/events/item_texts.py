@@ -11,6 +11,7 @@ from typing import Any
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item, redact_traceback, show_item
 from streamweave_lab.showing import LONGEST, show_briefly, show_text
+from streamweave_lab.tracebacks.own_line import end_of
 
 _LONGEST_SECRET = 4000
 """A text is first made this many characters too long: a secret that is cut in half could not be found and masked."""
@@ -40,8 +41,8 @@ class ItemTexts:
         return self._mask_and_cut(redact_error(self.redact, error), _MAX_ERROR_CHARACTERS)
 
     def traceback(self, error: BaseException) -> str:
-        """Return the end of the traceback of an error."""
-        return self.secrets.hide(redact_traceback(self.redact, error))[-_MAX_TRACEBACK_CHARACTERS:]
+        """Return the end of the traceback of an error, with the user's line."""
+        return end_of(self.secrets.hide(redact_traceback(self.redact, error)), _MAX_TRACEBACK_CHARACTERS)
 
     def _mask_and_cut(self, text: str, limit: int) -> str:
         text = self.secrets.hide(text)

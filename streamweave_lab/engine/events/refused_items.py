@@ -1,7 +1,7 @@
 """Keep examples of the items that nodes have *refused*, that is, for which a node's code has raised an error.
 
-The Status shows them with each node. Errors are grouped by *kind*: the name of their class, and the file and line that
-raised them. Examples are kept as text, so that no item, batch or frame stays alive.
+The Status shows them with each node. Errors are grouped by *kind*: the name of their class, and the user's line that
+led to them. Examples are kept as text, so that no item, batch or frame stays alive.
 """
 
 from __future__ import annotations

@@ -23,6 +23,7 @@ from streamweave_lab.engine.profiling.stacks import LIBRARY, PACKAGE, SCHEDULER,
 from streamweave_lab.graph.node import Node
 from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.tracebacks.debugger import running_shell
+from streamweave_lab.tracebacks.own_line import Owner, owner_of
 
 _GENERATED_FILES = ("<string>", "<annotation>", "<attrs ", "<cattrs ", "<decorator-gen-", "<makefun-gen-")
 """How the file names of generated code begin, as that of dataclasses. They would tell the user nothing."""
@@ -69,7 +70,7 @@ def own_line_of(thread: int, node: Node | None) -> str | None:
 def own_sources(files: Iterable[str]) -> dict[str, Source]:
     """Return the sources of those files that are the user's."""
     owners = Owners(owner_rules_for(None))
-    return {file: source_of(file) for file in files if owners[file] == USER}
+    return {file: source_of(file) for file in files if owners[file] == USER and owner_of(file) is not Owner.COMPILED}
 
 
 @lru_cache(maxsize=256)

@@ -22,6 +22,7 @@ from streamweave_lab.graph.items.redaction import QUOTE_NO_ITEM
 from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.ops.identity import instance_id, resource, service_name
 from streamweave_lab.status.document import EventStatus
+from streamweave_lab.tracebacks.own_line import frames_in
 
 WITH_ITEMS = "its text may quote an item; to see it, log with items, as STREAMWEAVE_LOG=info,items"
 """The hint that follows the message of a failed node whose error text was removed."""
@@ -29,9 +30,9 @@ WITH_ITEMS = "its text may quote an item; to see it, log with items, as STREAMWE
 _ERROR_REPR = re.compile(r": ([A-Za-z_]\w*)\(.*", re.DOTALL)
 """Finds the repr of an error, which a user's node may have put into its own message."""
 _TRACEBACK_FRAME = re.compile(
-    r'^  File "([^"\n]*)", line (\d+), in (\S+)\n(?:    .*\n)*(?:([A-Za-z_][\w.]*)(?::|$))?', re.M
+    r'^  File "([^"\n]*)", line \d+, in \S+\n(?:    .*\n)*(?:([A-Za-z_][\w.]*)(?::|$))?', re.M
 )
-"""Finds file, line, function and error type in a traceback."""
+"""Finds the file and the error type in a traceback."""
 
 _ERRORS_WITHOUT_ITEMS = frozenset(f"{kind.__module__}.{kind.__qualname__}" for kind in QUOTE_NO_ITEM)
 """The full names of the package's errors whose text never contains an item."""
@@ -126,11 +127,9 @@ def _message_with_error_type(event: EventStatus) -> str:
 
 
 class _Origin(NamedTuple):
-    """The last frame of a traceback, and the type of the error that was raised there."""
+    """The file of a traceback's last frame, and the type of the error that was raised there."""
 
     path: str
-    line: str
-    function: str
     error_type: str | None
 
 
@@ -153,12 +152,14 @@ def _quotes_no_item(traceback: str | None) -> bool:
 
 
 def raised(traceback: str | None) -> tuple[str | None, str | None]:
-    """Return the type of the error at the end of a traceback, and its place, such as "prices.py:12 in parse"."""
+    """Return the type of the error at the end of a traceback, and the user's line, as in "prices.py:12 in parse"."""
     origin = _find_origin(traceback)
-    if origin is None:
+    frames = frames_in(traceback or "")
+    if origin is None or not frames:
         return None, None
-    file_name = origin.path.replace("\\", "/").rpartition("/")[2]
-    return origin.error_type, f"{file_name}:{origin.line} in {origin.function}"
+    path, line, function = frames[-1]
+    file_name = path.replace("\\", "/").rpartition("/")[2]
+    return origin.error_type, f"{file_name}:{line} in {function}"
 
 
 def _rfc3339(seconds: float) -> str:
