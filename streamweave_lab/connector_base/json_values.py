@@ -113,6 +113,8 @@ def _to_jsonable_leniently(value: Any, ancestor_ids: tuple[int, ...], ids_in_cyc
             return as_object if len(as_object) == len(pairs) else pairs  # keys such as 1 and "1" would collide
         if isinstance(value, list | tuple | set | frozenset):
             return [_to_jsonable_leniently(each, path, ids_in_cycles) for each in value]
+        if isinstance(value, BaseModel):  # one field that is NaN must not turn the whole model into text
+            return _to_jsonable_leniently(to_jsonable(value), path, ids_in_cycles)
         plain = show(value, _MAX_REPR_LENGTH) if isinstance(value, BaseException) else to_jsonable(value)
         _encode(plain)  # raises an error for NaN, for example
         return plain

@@ -7,12 +7,12 @@ refused, and `BehindTime` is an event time that carries the watermark before its
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from math import inf
 from typing import Any, Generic, TypeVar
 
-from streamweave_lab.showing import LONGEST_ERROR, show
+from streamweave_lab.showing import LONGEST_ERROR, show, show_text
 
 T = TypeVar("T")
 
@@ -60,6 +60,22 @@ class Failure(Generic[T]):
         """Write all fields, also if the item or the error cannot be written or is very long."""
         item, error = show(self.item, LONGEST_ERROR), show(self.error, LONGEST_ERROR)
         return f"Failure(node={self.node!r}, item={item}, error={error}, time={self.time!r})"
+
+
+def details_of(failure: Failure[Any], fields: Mapping[Any, Any]) -> dict[str, Any]:
+    """Return the columns that a table adds to those of a failure: `error_type`, and the `fields` of its item.
+
+    A field with the name of one of the failure's columns gets an underscore at its end. So does that new name, if a
+    field has it. Thus a column means the same in every row, whatever the other fields of its item are.
+    """
+    renamed = {_column_name(name): value for name, value in fields.items()}
+    is_error = isinstance(failure.error, BaseException)  # the graph's `redact` may have replaced it
+    return {"error_type": type(failure.error).__name__ if is_error else None, **renamed}
+
+
+def _column_name(field: object) -> str:
+    name = show_text(field) if isinstance(field, str) else show(field)  # a bad item may have any keys
+    return f"{name}_" if name.rstrip("_") in ("node", "item", "error", "time", "error_type") else name
 
 
 class Watermark:

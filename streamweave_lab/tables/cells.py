@@ -20,7 +20,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.batch import Failure, details_of
 from streamweave_lab.operators.windows.folds.folds import WindowResult
 from streamweave_lab.operators.windows.window_state import Pane
 from streamweave_lab.showing import LONGEST, LONGEST_ERROR, instant, printable_line, show, show_text
@@ -112,7 +112,12 @@ def _split_window(item: Any) -> Values:
 
 def _split_failure(failure: Failure[Any]) -> Values:
     when = {} if failure.time is None else {"time": EventTime(failure.time)}
-    return {"node": failure.node, **when, "error": failure.error, "item": failure.item}
+    fields = values_of(failure.item) if is_split(failure.item) else {}
+    if fields.get("value", fields) is failure.item:  # it is empty, or its fields cannot be read
+        fields = {}
+    details = details_of(failure, fields)
+    first = {"node": failure.node, **when, "error_type": None, "error": failure.error}
+    return {**first, **details, "item": failure.item}
 
 
 # --- One value ---

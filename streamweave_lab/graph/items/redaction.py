@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 from streamweave_lab.errors import (
@@ -23,6 +24,7 @@ from streamweave_lab.errors import (
     WorkerLostError,
     user_failure,
 )
+from streamweave_lab.graph.batch import Failure
 from streamweave_lab.showing import Advice, error_chain, show_briefly, show_error, show_frames, show_traceback
 
 Redact = Callable[[str, Any], Any]
@@ -64,6 +66,22 @@ def redact_item(redact: Redact, port: str, item: Any) -> Any:
         return redact(port, item)
     except user_failure() as error:
         return f"<not shown: the graph's redact raised {type(error).__name__}>"
+
+
+def redact_row(redact: Redact, port: str, item: Any) -> Any:
+    """Return what `redact` makes of a table's row. The caller must pass any error in it through `redact_error`.
+
+    Most functions are written for rows, and pass a `Failure` on as it is, or raise. Such a function then gets the
+    refused item itself.
+    """
+    if type(item) is not Failure:
+        return redact_item(redact, port, item)
+    try:
+        if (shown := redact(port, item)) is not item:
+            return shown
+    except user_failure():
+        item = replace(item, time=None)  # it comes from the item, and nothing has allowed it
+    return replace(item, item=redact_row(redact, port, item.item))
 
 
 def redact_error(redact: Redact, error: BaseException) -> str:

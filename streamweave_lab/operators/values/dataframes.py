@@ -23,7 +23,7 @@ from typing import Any, cast
 
 from streamweave_lab.errors import NotRunningError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.batch import Failure, details_of
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.graph.items.item_fields import fields_or_none
@@ -56,7 +56,10 @@ def data_frame_of(node: Any) -> Any:
     import pandas
 
     table = _table_of(node, "to_pandas()")
-    return pandas.DataFrame({name: _for_pandas(pandas, values) for name, values in table.items()})
+    try:
+        return pandas.DataFrame({name: _for_pandas(pandas, values) for name, values in table.items()})
+    except (OverflowError, UnicodeError):
+        return pandas.DataFrame({name: _series_of_any(pandas, values) for name, values in table.items()})
 
 
 def arrow_table_of(node: Any) -> Any:
@@ -207,10 +210,19 @@ def _row(item: Any, to_datetime: Callable[[float], datetime | None]) -> dict[Any
         row["end"] = to_datetime(item.end)
         if item.key is None:
             del row["key"]
-    elif isinstance(item, Failure) and item.time is not None:
+    elif isinstance(item, Failure):
         with suppress(ValueError):  # an item may have failed because of its time
-            row["time"] = to_datetime(item.time)
+            row["time"] = None if item.time is None else to_datetime(item.time)
+        row |= details_of(item, _fields_of_refused(item.item, to_datetime))
     return row
+
+
+def _fields_of_refused(item: Any, to_datetime: Callable[[float], datetime | None]) -> dict[Any, Any]:
+    """Return the columns of a refused item; none for a plain value, which the column `item` has."""
+    with suppress(Exception):  # it may have been refused because its fields cannot be read
+        if type(item) is tuple or fields_or_none(item) is not None:
+            return _row(item, to_datetime)
+    return {}
 
 
 # --- One column ---
@@ -228,6 +240,14 @@ def _for_pandas(pandas: Any, values: list[Any]) -> Any:
         except (OverflowError, TypeError, ValueError):
             return pandas.array(values, object)
     return _in_one_zone(values, kinds)
+
+
+def _series_of_any(pandas: Any, values: list[Any]) -> Any:
+    """Return a column, with objects if no other type holds its values, such as text that is not valid Unicode."""
+    try:
+        return pandas.Series(_for_pandas(pandas, values))
+    except (OverflowError, UnicodeError):
+        return pandas.Series(values, dtype=object)
 
 
 def _in_one_zone(values: list[Any], kinds: set[type]) -> list[Any]:

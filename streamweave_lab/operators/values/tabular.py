@@ -117,7 +117,8 @@ class Tabular:
         - Dicts, named tuples, dataclasses and pydantic models have their fields, except those with `repr=False`.
         - Tuples have `0`, `1` and so on.
         - Results of windows have `key`, `start`, `end`, and either `value` or `count` and `items`.
-        - Refused items have `node`, `time`, `error` and `item`.
+        - Refused items have `node`, `time`, `error_type`, `error`, the columns of the item, and the whole `item`.
+          If the item has a column with one of these names, it gets an underscore, as in `time_`.
         - Everything else, and a class with its own `__repr__`, has the one column `value`.
 
         A table shows at most 40 columns, and 200 characters of a value. Numbers are rounded; hover for the exact value.
@@ -183,7 +184,8 @@ class Tabular:
         """Return what this node holds now as a new pandas DataFrame, with a column for each field of the items.
 
         Window results have datetimes as `start` and `end`, a ranking has a row for each item, and an item without
-        fields is in the column `value`. Polars and DuckDB read the same table: `polars.DataFrame(run["out"])`.
+        fields is in the column `value`. Refused items have `node`, `item`, `error`, `time` and `error_type`, and then
+        the columns of the item, as in `table`. Polars and DuckDB read the same table: `polars.DataFrame(run["out"])`.
         If the run has failed or has dropped items, one RuntimeWarning says so.
 
         An attached run sends only what its `redact` allows, and at most 1,000,000 rows and 100 MB.

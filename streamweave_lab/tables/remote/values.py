@@ -13,6 +13,7 @@ import json
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from functools import partial
@@ -27,7 +28,7 @@ from streamweave_lab.config.secrets import MASK
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_cell_value
-from streamweave_lab.graph.items.redaction import redact_error, redact_item, show_item
+from streamweave_lab.graph.items.redaction import redact_error, redact_row, show_item
 from streamweave_lab.operators.top_k import Ranking
 from streamweave_lab.operators.values.dataframes import Table, columns_of, shows_state_views
 from streamweave_lab.operators.values.tabular import Origin
@@ -87,14 +88,16 @@ def encoded(node: Any, origin: Origin) -> list[bytes]:
 
 
 def _redacted(origin: Origin, port: str, item: Any) -> Any:
-    return _without_hidden_fields(item if origin.redact is show_item else redact_item(origin.redact, port, item))
+    return _without_hidden_fields(item if origin.redact is show_item else redact_row(origin.redact, port, item))
 
 
 def _without_hidden_fields(item: Any) -> Any:
     """Return an item without the fields that its `repr` leaves out, which may be passwords."""
     kind: Any = type(item)
-    if kind is dict or kind in PLAIN_TYPES or kind in (WindowResult, Pane, Failure):
+    if kind is dict or kind in PLAIN_TYPES or kind in (WindowResult, Pane):
         return item
+    if kind is Failure:  # the fields of its item become columns too
+        return replace(item, item=_without_hidden_fields(item.item))
     if kind is Ranking:
         return Ranking(item.key, tuple(map(_without_hidden_fields, item.items)))
     if is_split(item):  # a table shows its fields as columns

@@ -67,7 +67,7 @@ def test_the_fields_that_repr_shows_are_the_columns(kind: Any) -> None:
         ([Discreet()], ["value", "Discreet()"]),
         (["x" * 10**6], ["value", "x" * 199 + "…"]),
         ([sw.Pane("k", 0, 10, [7, 8])], ["key|start|end|count|items", "k|0 s|10 s|2|[7, 8]"]),
-        ([sw.Failure("parse", 0, ValueError("no"))], ["node|error|item", "parse|ValueError('no')|0"]),
+        ([sw.Failure("p", 0, ValueError("no"))], ["node|error_type|error|item", "p|ValueError|ValueError('no')|0"]),
     ],
 )
 def test_other_items_have_columns_too(items: list[Any], shown: list[str]) -> None:

@@ -96,6 +96,7 @@ def test_a_failure_has_its_item_error_and_time():
     error = ValueError("no")
     out = holding([sw.Failure("parse", {"a": 1}, error, 1.0)])
     row = {"node": "parse", "item": {"a": 1}, "error": error, "time": EPOCH + SECOND}
+    row |= {"error_type": "ValueError", "a": 1}
     assert out.to_pandas().to_dict("records") == [row]
     assert pa.table(out).to_pylist() == [row | {"error": "ValueError('no')"}]
 
