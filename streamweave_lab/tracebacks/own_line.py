@@ -106,7 +106,9 @@ def file_of(entry: TracebackType) -> str:
 
 def own_place(error: BaseException) -> tuple[str, int]:
     """Return the file and line of the user's code that led to an error; else where it was raised, or "" and 0."""
-    files, entries, entry = [], [], error.__traceback__
+    files: list[str] = []
+    entries: list[TracebackType] = []
+    entry = error.__traceback__
     while entry is not None and len(entries) < _MAX_FRAMES:
         files.append(file_of(entry))
         entries.append(entry)
