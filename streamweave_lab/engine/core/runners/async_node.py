@@ -531,10 +531,10 @@ class AsyncRunner(NodeRunner):
         refused = [slot for slot in ready if slot.error is not None]
         if refused and self.stopper.stops_at_errors:
             first = refused[0]
-            left = ready[ready.index(first) :] if self.node.ordered else refused
-            self.slots.extendleft(reversed(left))
+            index = ready.index(first)
+            self.slots.extendleft(reversed(ready[index:]))
             self.stopper.stops_for(first.item, cast("BaseException", first.error), first.time, is_inside=False)
-            ready, refused = (ready[: -len(left)] if self.node.ordered else ready), []
+            ready, refused = ready[:index], []
         if "out" in self.outs:
             good = [slot for slot in ready if slot.error is None]
             for timed, slots in groupby(good, lambda slot: slot.time is not None):
