@@ -125,7 +125,7 @@ class ClusterRun(BaseRun):
 
     async def _live(self) -> None:
         """Run the coordinator to its end. If this run could not start, the one that it was to replace continues."""
-        await self._cluster.live(make_room=self._end_earlier_runs)
+        await self._cluster.live(make_room=self._end_earlier_runs, begin_with=self.changes.begin_with)
         earlier = next((each for each in self._earlier_runs() if not each.settled), None)
         if earlier is not None:
             registry.put_back(self, earlier)  # the name stands for the earlier run again

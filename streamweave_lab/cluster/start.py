@@ -32,6 +32,8 @@ from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.events.unseen_failures import show_failure_if_unseen
 from streamweave_lab.engine.loop_monitor import BEAT_SECONDS
 from streamweave_lab.engine.readings.read_losses import warn_if_unwatched
+from streamweave_lab.engine.reconfigure.lasting import Carried
+from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
 from streamweave_lab.engine.resuming.resume import CheckpointOptions, ResumeChoice
 from streamweave_lab.errors import StateError
 from streamweave_lab.extras import needing
@@ -40,6 +42,7 @@ from streamweave_lab.http.client.attached import background_loop, hook_kernel
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
 from streamweave_lab.state.stores.database import TransactionalStore
 from streamweave_lab.state.stores.sqlite import SqliteStore
+from streamweave_lab.status.document import EventStatus
 
 
 def start_on_workers(
@@ -66,11 +69,14 @@ def start_on_workers(
     renew_for_shards(graph)  # shards must not begin with what an earlier run has left in the nodes
     log = ShardLog(_temporary_store() if store is None else store, graph.name)  # the graph's tables in the store
     # The Beginning finds the state to resume from, and makes it fit the shards.
-    beginning = Beginning(log, resume, shards, allow_changed=allow_changed, is_kept=store is not None)
+    beginning = Beginning(log, resume, shards, config=config, allow_changed=allow_changed, is_kept=store is not None)
     plan = _plan_shards(graph, beginning, shards)
+    carried = Carried(config)
+    with suppress(StateError), without_waiting():  # the coordinator looks again, when the earlier run has ended
+        carried = beginning.carried(graph)
     job = Job(
         plan,
-        config,
+        carried.config,
         log.store,
         commit_every=checkpoint_every,
         resume=resume is True,  # for a checkpoint or savepoint that is named, the coordinator prepares the state
@@ -81,6 +87,9 @@ def start_on_workers(
     coordinator = Coordinator(job, pool, beginning)
     # Important events become warnings if nothing else shows them.
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))
+    if line := carried.added_to(""):
+        say_under_the_cell(graph.name, line)
+    coordinator.events.observe(partial(_correct_what_is_kept, graph.name, [each for _, each, _ in carried.events()]))
     run = ClusterRun(coordinator, background_loop(), has_store=store is not None)
     # The run's history; 0 keeps none.
     coordinator.keep_record(run.loop, limit=0 if store is None else record_bytes(record))
@@ -115,6 +124,12 @@ def _plan_shards(graph: Graph, beginning: Beginning, shards: int | None) -> Spre
         if not is_locked_or_away(error):
             raise
         return plan_spread(graph, shards or DEFAULT_SHARDS)
+
+
+def _correct_what_is_kept(name: str, forecast: list[str], happened: EventStatus) -> None:
+    """Name the lasting values under the cell, if the run begins with others than its start has named."""
+    if happened.event in ("config.kept", "config.not_kept") and happened.message not in forecast:
+        say_under_the_cell(name, happened.message)
 
 
 def _keep_awake(loop: asyncio.AbstractEventLoop, run: ClusterRun) -> None:

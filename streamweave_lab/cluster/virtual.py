@@ -9,9 +9,9 @@ so sleeping costs nothing.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import Any, NoReturn, cast
+from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from streamweave_lab.cluster.coordinator.flow_limits import credits_by_edge
 from streamweave_lab.cluster.coordinator.split_progress import reaches_of
@@ -45,6 +45,9 @@ from streamweave_lab.operators.values.tabular import from_run
 from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.shards.combined import combine
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.tracing.trace import Trace
 
 _BATCH = 256
 """The fixed size of batches, unless they adapt."""
@@ -113,6 +116,10 @@ class ShardedRun(AnyRun):
     ) -> Reloaded:
         """Refuse the change, as any run does that has ended."""
         return await self._first.tune(node, verify=verify, **arguments)
+
+    def trace(self, *, items: int = 1000, inputs: Mapping[str, Iterable[Any]] | None = None) -> Trace:
+        """Do what `graph.trace()` does, with the settings and tuning of this run."""
+        return self.graph.trace(self._first.config, items=items, inputs=inputs)
 
     async def savepoint(self, name: str) -> NoReturn:
         """Raises: IllegalMoveError, because the run has ended."""

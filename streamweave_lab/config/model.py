@@ -102,6 +102,9 @@ class Config(BaseModel):
     _tuned_values: dict[str, float | None] | None = PrivateAttr(default=None)
     """The arguments of nodes that it sets, by dotted name; see `tuning.py`."""
 
+    _lasting_values: dict[str, Any] | None = PrivateAttr(default=None)
+    """Notes on the values that a run was given while it ran, which a resume takes over. The engine makes them."""
+
     @model_validator(mode="after")
     def _finite(self) -> Self:
         """Check the numbers in the nested models ("sections"). A plain pydantic model accepts nan and infinity.
@@ -191,7 +194,7 @@ class Config(BaseModel):
 
     def public(self) -> dict[str, Any]:
         """Return all values, ready for JSON, with "**********" instead of each secret."""
-        shown: dict[str, Any] = to_jsonable_python(mask_secrets(self), fallback=_as_text)
+        shown: dict[str, Any] = as_json(self)
         return shown | tuning_table(self)
 
     def fingerprint(self) -> str:
@@ -269,6 +272,33 @@ def untuned(config: Config, names: Collection[str]) -> Config:
     runtime = {name: value for name, value in origin.runtime.items() if name not in names}
     built._origin = replace(origin, runtime=runtime, places=layers.merged.places, hidden=())
     return built
+
+
+def given_at_run_time(config: Config) -> Config:
+    """Return `config` with the values that were passed to its class counted as changes at run time."""
+    if config._origin is not None:
+        return config
+    places = config.provenance()
+    runtime = {name: value for name, value in values_of(config).items() if places[name] == "code"}
+    copy = config.model_copy()
+    copy._origin = Origin(runtime=runtime, places=places, read=0)  # 0: it was never read
+    return copy
+
+
+def changed_at_run_time(config: Config) -> Collection[str]:
+    """Return the dotted names of the values that override file and environment."""
+    return config._origin.runtime.keys() if config._origin else ()
+
+
+def lasting_values(config: Config | None) -> Mapping[str, Any]:
+    """Return the notes on the values that a resume takes over, by dotted name."""
+    private = getattr(config, "__pydantic_private__", None) or {}  # one from an older pickle lacks the attribute
+    return private.get("_lasting_values") or {}
+
+
+def as_json(value: Any) -> Any:
+    """Return a value ready for JSON, with "**********" instead of each secret."""
+    return to_jsonable_python(mask_secrets(value), fallback=_as_text)
 
 
 def has_same_fields(one: Config, other: Config) -> bool:

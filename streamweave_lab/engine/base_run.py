@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from abc import abstractmethod
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from os import PathLike
@@ -47,7 +47,7 @@ from streamweave_lab.views.display import run_bundle
 if TYPE_CHECKING:
     from streamweave_lab.engine.events.recording import Recording
     from streamweave_lab.engine.protocol import Run
-    from streamweave_lab.launch.types import Export, Limits, Server, Watch
+    from streamweave_lab.launch.types import Export, Limits, Server, Trace, Watch
 else:
     # Type checkers make sure that subclasses have every method of the protocol. At run time the protocol is no base,
     # because its empty methods would hide a missing one.
@@ -121,6 +121,13 @@ class BaseRun(AnyRun, Run):
     def observe(self, observer: Callable[[EventStatus], None]) -> Callable[[], None]:
         """Call `observer` with each event from now on, on the run's `loop`. Return a function that ends this."""
         return self._parts.events.observe(observer)
+
+    def trace(self, *, items: int = 1000, inputs: Mapping[str, Iterable[Any]] | None = None) -> Trace:
+        """Do what `graph.trace()` does, with the settings and tuning that this run has now, or has ended with.
+
+        The trace begins at the first item, with these values throughout. It leaves the run as it is.
+        """
+        return self.graph.trace(self.config, items=items, inputs=inputs)
 
     @abstractmethod
     def heartbeat(self) -> float:
@@ -263,6 +270,8 @@ class BaseRun(AnyRun, Run):
         `verify` is as in `reload`. If the configuration has a field of that name, the keyword sets the field; then pass
         the time by position, as in `configure({"speed": 60}, 5.0)`. What `tune` has changed stays, also under a whole
         new configuration.
+
+        A run that resumes this one keeps these values, unless its start states them or their defaults were edited.
         """
         if "verify" in changes and not has_field(self.config, "verify"):
             verify = take_verify(changes, verify)
@@ -288,8 +297,8 @@ class BaseRun(AnyRun, Run):
 
         This is a change of the configuration, also in a run that was started without one: it has a version in
         `history`, `rollback` undoes it, and `verify` is as in `reload`. Any other argument, and a wrong value, is
-        refused, and then nothing changes. The change lasts until the run ends. To keep it, put it into the code, or
-        into a table such as `[tune.tax]` of the configuration file.
+        refused, and then nothing changes. The change lasts until the run ends, and continues in a run that resumes it.
+        To keep it for good, put it into the code, or into a table such as `[tune.tax]` of the configuration file.
 
         Raises: TypeError if no argument is given.
         """

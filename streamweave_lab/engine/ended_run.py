@@ -67,6 +67,13 @@ class EndedRun(AnyRun):
             f"keep it in a variable, as in run = graph.start()"
         )
 
+    def trace(self, **_: Any) -> NoReturn:
+        """Raises: StreamweaveError, because the configuration is gone."""
+        raise StreamweaveError(
+            f"run {self.name!r} cannot be traced: its settings were released because nothing referred to it any more; "
+            f"keep it in a variable, as in run = graph.start()"
+        )
+
     def observe(self, observer: Callable[[EventStatus], None]) -> Callable[[], None]:
         """Do nothing, because no event will follow."""
         return lambda: None

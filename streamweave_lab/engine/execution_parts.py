@@ -19,6 +19,7 @@ from streamweave_lab.status.document import ConfigStatus, PauseStatus
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
+    from streamweave_lab.engine.reconfigure.lasting import Carried
     from streamweave_lab.engine.resuming.going_back import Effect, WayBack
 
 
@@ -54,6 +55,12 @@ class Resume:
     """A sentence for each newer checkpoint that is damaged."""
     reason: str = ""
     """Why the state was saved, such as "drain" or "end"."""
+    carried: Carried | None = None
+    """The configuration with the values that the earlier run was given while it ran. None for a shard."""
+
+    def with_settings(self, line: str) -> str:
+        """Return a line about this resume, with the settings that it keeps or cannot keep."""
+        return line if self.carried is None else self.carried.added_to(line)
 
 
 class CheckpointResults(Protocol):

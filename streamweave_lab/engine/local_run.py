@@ -93,8 +93,6 @@ class LocalRun(BaseRun):
                 raise AttributeError(name)
             if name in ("scheduler", "spread"):
                 raise AttributeError(f"run {self.name!r} is on one event loop; only a run on workers has {name!r}")
-            if name == "trace":
-                raise AttributeError("a run has no 'trace'; its graph has: run.graph.trace()")
             return former_attribute(self.execution, name)
 
     @property

@@ -9,8 +9,10 @@ The imports are inside the functions, so that a run loads only what its case nee
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from streamweave_lab.engine.reconfigure.lasting import carry
 from streamweave_lab.showing import show
 from streamweave_lab.state.store import Checkpoint
 
@@ -35,12 +37,13 @@ def find_resume(options: CheckpointOptions, graph: Graph, config: Config | None,
     state = find(options.store, graph.name, options.resume)
     if state is None:
         return None
+    carried = carry(state.first, graph, config)
     if not state.needs_move:
-        return resume_in_place(options, state, graph, config)
+        return replace(resume_in_place(options, state, graph, carried.config), carried=carried)
 
     from streamweave_lab.cluster.resuming.one_loop import resume_after_move
 
-    return resume_after_move(options, state, graph, config, has_lease=has_lease)
+    return replace(resume_after_move(options, state, graph, carried.config, has_lease=has_lease), carried=carried)
 
 
 def rehearse(
@@ -70,6 +73,7 @@ def rehearse(
         )
     resume = True if checkpoint is None else checkpoint  # as in `resume=True`, which means the newest state
     state = find_existing(store, graph.name, resume)
+    config = carry(state.first, graph, config).config
     if not state.needs_move and not shards:  # 0 means one loop, and None as the state was saved
         return rehearse_in_place(graph, store, state, items, config, allow_changed=allow_changed)
 

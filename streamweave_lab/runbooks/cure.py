@@ -106,7 +106,7 @@ def _version(status: Status) -> int:
 
 def _how_to_keep(advice: Advice, rollback: str) -> str:
     lines = [
-        "The change lasts until the process ends. To keep it, put this into the configuration file:",
+        "The change lasts until a run begins anew. To keep it, put this into the configuration file:",
         indent(advice.file, "  "),
         "or this into the code:",
         indent(advice.code, "  "),

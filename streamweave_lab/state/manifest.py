@@ -59,6 +59,8 @@ def write_manifest(
         "config_sha256": checkpoint.config_sha256,
         "nodes": nodes,
     }
+    if checkpoint.lasting_values:
+        manifest["lasting_values"] = dict(checkpoint.lasting_values)
     try:
         return json.dumps(manifest, indent=1).encode()
     except (TypeError, ValueError) as error:
@@ -133,7 +135,8 @@ def to_checkpoint(
         "id",
         "format_version",
     )
-    return Checkpoint(nodes=nodes, **{key: manifest[key] for key in copied_fields})
+    lasting_values = manifest.get("lasting_values", {})
+    return Checkpoint(nodes=nodes, lasting_values=lasting_values, **{key: manifest[key] for key in copied_fields})
 
 
 def to_info(manifest: Manifest, problems: tuple[str, ...] = ()) -> Info:

@@ -77,6 +77,13 @@ class Checkpoint:
     format_version: int = FORMAT_VERSION
     passed_over: tuple[str, ...] = ()
     """A sentence for each newer checkpoint that is damaged. `Store.latest` sets this; it is not stored."""
+    lasting_values: Mapping[str, Any] = field(default_factory=dict)
+    """The engine's notes on the values from `configure` and `tune`, ready for JSON. A resume takes these values over;
+    with a store that does not keep this field, it begins with those of the code."""
+
+    def __setstate__(self, values: list[Any]) -> None:
+        """Unpickle also a checkpoint of an earlier release, which has fewer fields. Users' stores may have these."""
+        Checkpoint.__init__(self, *values)
 
     @property
     def bytes(self) -> int:

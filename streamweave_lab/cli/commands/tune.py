@@ -41,8 +41,8 @@ def tune(
     """Change arguments of nodes while they run, as in `tune tax concurrency=16` or `tune rows lag=70s`.
 
     Without values, this lists what can be tuned; --json gives durations in seconds. With several nodes, all change or
-    none. `config rollback` undoes a change. It lasts until the run ends; to keep it, put it into the code, or into a
-    table such as [tune.tax] of the configuration file. `lag=default` gives an argument back to the file or the code.
+    none. `config rollback` undoes a change. It lasts until a run begins anew; to keep it, put it into the code, or into
+    a table such as [tune.tax] of the configuration file. `lag=default` gives an argument back to the file or the code.
 
     Exit codes: 0 applied, 78 refused.
     """

@@ -35,11 +35,12 @@ from streamweave_lab.cluster.coordinator.heartbeats import Heartbeats, Member, W
 from streamweave_lab.cluster.coordinator.live_status import live_status
 from streamweave_lab.cluster.coordinator.placement import fixed_shards
 from streamweave_lab.cluster.coordinator.roster import MISSING_SECONDS, RESTART_SECONDS, KnownShard, Roster
-from streamweave_lab.cluster.messages import Job, Orders, WorkerAnswer, pack_job
+from streamweave_lab.cluster.messages import Job, Orders, WorkerAnswer, pack, pack_job
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.resuming import backups
 from streamweave_lab.cluster.resuming.beginning import Beginning
 from streamweave_lab.cluster.shard.tables import Wanted
+from streamweave_lab.config.model import Config, lasting_values
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.events.recording import Recording
@@ -173,14 +174,19 @@ class Coordinator:
 
     # --- The life of the run ---
 
-    async def live(self, make_room: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Run the graph to its end. `make_room` ends an earlier run, once it is known that this one can start."""
+    async def live(
+        self, make_room: Callable[[], Coroutine[Any, Any, None]], begin_with: Callable[[Config | None], None]
+    ) -> None:
+        """Run the graph to its end. `make_room` ends an earlier run, once it is known that this one can start.
+
+        `begin_with` gives the run another first configuration.
+        """
         try:
             await self._divide_as_stored()
             await self._connect()
             if self.orders.wanted == "run":
                 await make_room()
-                await self._prepare()
+                await self._prepare(begin_with)
             while not self._is_over():
                 await self._round()
         except Exception as error:  # nobody awaits this task, so the Status reports the error
@@ -224,7 +230,7 @@ class Coordinator:
                 f"the Dask scheduler at {self.workers.address} has no workers{but}; start some first"
             )
 
-    async def _prepare(self) -> None:
+    async def _prepare(self, begin_with: Callable[[Config | None], None]) -> None:
         """Have every shard open its nodes and check its sinks. The state in the store stays as it is."""
         await self._call_store(self._take_store)
         if self.recording is not None:
@@ -236,10 +242,27 @@ class Coordinator:
             await self._call_store(self._beginning.keep_in_place)
         else:  # the stored state must be divided anew, or taken from a backup
             await self._call_store(self._beginning.move, self.plan, is_slow=bool(self._beginning.resume))
+        await self._take_lasting_values(begin_with)
         for number in sorted(frozenset[int]().union(*self.plan.places.values())):  # each shard that runs a node
             self.roster.shards[number] = shard = KnownShard(number)
             await repairs.start_shard(self, shard)
         self.order()  # no change, but it makes the next rounds quick
+
+    async def _take_lasting_values(self, begin_with: Callable[[Config | None], None]) -> None:
+        """Take over the values that the earlier run was given, now that it has ended and its state is known."""
+        carried = await self._call_store(self._beginning.carried, self.plan.graph)
+        for event, message, level in carried.events():
+            self.events.add(event, message, level=level)
+        if carried.config == self.config and lasting_values(carried.config) == lasting_values(self.config):
+            return
+        begin_with(carried.config)
+        # Shards open their nodes with the configuration of the job, so the workers need another job.
+        await self._unload_job()
+        self._set_job(replace(self._unpacked_job, config=self.config))
+        self.heartbeats.update(await self.workers.addresses())
+        await self.heartbeats.admit_all(has_store=True)
+        if self.orders.config_version:  # a journal has numbered the first version
+            self.order(config=pack(self.config))
 
     async def _workers_find_damage(self) -> bool:
         """Have the workers verify the last commits. If one does not answer, its shards notice damage themselves."""
@@ -387,10 +410,9 @@ class Coordinator:
             chore.cancel()
         status = self._status()
         wanted = self.orders.wanted
-        forget_calls = [self.workers.call(address, worker.forget, self.job.id) for address in self.answering_workers()]
         self._store_thread.submit(self._end_in_store)
         try:
-            await asyncio.gather(*forget_calls, return_exceptions=True)
+            await self._unload_job()
             self.heartbeats.update(())  # forget all workers
             await self.workers.close()
         finally:  # not sooner: a run that takes the store before the end is recorded would think this one was killed
@@ -404,6 +426,10 @@ class Coordinator:
             self.recording.end()
             await self.recording.written()
         self._wake_waiters()
+
+    async def _unload_job(self) -> None:
+        calls = [self.workers.call(address, worker.forget, self.job.id) for address in self.answering_workers()]
+        await asyncio.gather(*calls, return_exceptions=True)
 
     def _take_store(self) -> None:
         self._lease = self.log.store.hold(self.name)  # set in this thread: the run may have ended while it waited

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.moving import UnsettledError, layout_of
@@ -26,6 +27,7 @@ from streamweave_lab.cluster.resuming.trial import try_nodes
 from streamweave_lab.cluster.resuming.upgrade import check_nodes, prepare_upgrade, take_over_state
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
+from streamweave_lab.engine.reconfigure.lasting import Carried, carry
 from streamweave_lab.engine.resuming.changed_config import config_differs
 from streamweave_lab.engine.resuming.going_back import Effect, WayBack
 from streamweave_lab.engine.resuming.resume import ResumeChoice
@@ -33,6 +35,7 @@ from streamweave_lab.engine.starting.begin_sinks import fresh_start_warning
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.savepoint_returns import note_return
 from streamweave_lab.state.savepoints import LEFT_BEHIND
+from streamweave_lab.state.store import Checkpoint
 from streamweave_lab.state.stores.database import Database
 
 
@@ -41,7 +44,7 @@ class Beginning:
 
     Nothing that a later resume depends on changes before `begin`. `log` gives access to the shards' tables in the
     store. `resume` is True for the newest state, or names a savepoint or checkpoint; False begins anew. `shards` is the
-    number that the user has asked for, if any.
+    number that the user has asked for, if any, and `config` the configuration that the start states.
     """
 
     def __init__(
@@ -50,12 +53,16 @@ class Beginning:
         resume: ResumeChoice,
         shards: int | None,
         *,
+        config: Config | None = None,
         allow_changed: bool = False,
         is_kept: bool = True,
     ) -> None:
         self.log = log
         self.resume = resume
         self._shards = shards
+        self._config = config
+        self._moved: Checkpoint | None = None
+        """The first checkpoint of the state that `move` has read, without its nodes."""
         self._allow_changed = allow_changed
         self.is_kept = is_kept
         """Whether the store outlives the run. Without a store of the user's, the run has a temporary one."""
@@ -115,11 +122,22 @@ class Beginning:
             return
         upgrade = take_over_state(store, self.resume, state, plan.graph, plan, allow_changed=self._allow_changed)
         self._is_staged = True
+        self._moved = replace(state.first, nodes={})
         staging.stage(self.log, upgrade.encoded())
         self.description = upgrade.description
         self._way_back = upgrade.way_back
         self._effects = upgrade.effects
         self._damaged = upgrade.before.passed_over
+
+    def carried(self, graph: Graph) -> Carried:
+        """Return the configuration with the values that last from the earlier run.
+
+        Before `keep_in_place` or `move` this is a forecast, from the last commits of shards alone.
+        """
+        checkpoint = self._moved
+        if checkpoint is None and self.resume is True and current_shard_log(self.log.store, graph.name) is not None:
+            checkpoint = self.log.description()
+        return carry(checkpoint, graph, self._config)
 
     def leave_behind(self, graph: Graph) -> str:
         """Return a warning if the run begins anew and may have been meant to resume; otherwise "".

@@ -72,7 +72,9 @@ class Upgrade:
         parts = {}
         for shard, snapshots in after.snapshots.items():
             checkpoint = Cut(graph=first.graph, epoch=first.epoch, reason=before.reason, snapshots=snapshots).encoded()
-            parts[shard] = replace(checkpoint, config=first.config, config_sha256=first.config_sha256)
+            parts[shard] = replace(
+                checkpoint, config=first.config, config_sha256=first.config_sha256, lasting_values=first.lasting_values
+            )
         # Blocks are items on their way between shards. Those that the move has left alone keep their stored form.
         unchanged_edges = {block.edge for block in after.blocks}
         blocks = [block for block in before.head.blocks if block.edge in unchanged_edges]

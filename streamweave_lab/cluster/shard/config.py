@@ -115,6 +115,8 @@ class ShardConfig:
         """Switch the run to the version in `orders` after the `earlier` switches, and note the outcome."""
         await asyncio.gather(*earlier)  # else `run.config` may be about to change
         report = None if config is None or config == run.config else await _switch(run, config)
+        if report is None and config is not None:
+            run.execution.config = config  # values from the store's record lack the notes on what lasts over a resume
         if report is None or report.applied:
             self._fallback = None
             if orders.verify:  # the seconds for which the coordinator watches the new version

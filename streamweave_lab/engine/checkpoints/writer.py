@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.config.model import Config
+from streamweave_lab.config.model import Config, lasting_values
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.changed_keys import LoggedState
 from streamweave_lab.errors import StateError, StoreHeldError, user_failure
@@ -70,6 +70,7 @@ class Cut:
             positions=self.positions,
             config=None if self.config is None else self.config.public(),
             config_sha256=None if self.config is None else self.config.fingerprint(),
+            lasting_values=lasting_values(self.config),
         )
 
     def incremental_states(self) -> list[LoggedState]:

@@ -36,6 +36,7 @@ from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.execution_parts import Reloads
 from streamweave_lab.engine.lifecycle import Lifecycle, State
 from streamweave_lab.engine.reconfigure.fitting import plan_for_graph, with_node_names
+from streamweave_lab.engine.reconfigure.lasting import with_lasting_values
 from streamweave_lab.engine.reconfigure.requests import ConfigRequest, request_rollback
 from streamweave_lab.engine.reconfigure.target import ConfigTarget, Proposal, Refused, why_not_now
 from streamweave_lab.engine.reconfigure.unused_fields import describe_ineffective_changes
@@ -109,6 +110,24 @@ class Changes:
         entry = self._history_entry("started", config, version=1, epoch=0)
         self.history.put(replace(entry, at=at, who=author.who, why=author.why, request_id=author.request_id), config)
 
+    def begin_with(self, config: Config | None) -> None:
+        """Give a run that has not begun another first configuration, as when it takes values from the earlier run."""
+        if config is self._run.config:
+            return
+        self._run.config = config
+        started = next((version for version in self.history if version.outcome == "started"), None)
+        if started is None:
+            self.begin_history()
+            return
+        config = self._present_config()
+        started = replace(started, **_facts_about(config))
+        self.history.put(started, config)
+        if self.history.keeper is not None:
+            try:
+                self.history.keeper(started)
+            except user_failure() as error:
+                self._tell_of_journal(error)
+
     async def carry_out(self, request: ConfigRequest, verify: float) -> Reloaded:
         """Apply a request or refuse it as a whole. Then watch the run for `verify` seconds."""
         report = await self._submit(request, verify)
@@ -161,12 +180,7 @@ class Changes:
         """Return a new entry for the history, with the author of the present request. `facts` are its other fields."""
         author = actor()
         if config is not None:
-            facts = {
-                "schema_version": type(config).schema_version,
-                "fingerprint": config.fingerprint(),
-                "values": config.public(),
-                "sources": config.provenance(),
-            } | facts
+            facts = _facts_about(config) | facts
         known: dict[str, Any] = {"version": None, "who": author.who, "why": author.why, "request_id": author.request_id}
         known |= facts
         return Version(id=self.history.next_id(), outcome=outcome, at=self._clock.wall(), **known)
@@ -219,7 +233,10 @@ class Changes:
         planned = plan_for_graph(self._graph, present, new, planned)
         if request.restores is not None:  # it reads no file, so it cannot find that a value was removed from one
             planned = replace(planned, notes=())
-        return (present if planned.refused else new), planned
+        if planned.refused:
+            return present, planned
+        is_shard = self._graph.cluster_run is not None  # its configurations have the notes of the coordinator
+        return (new if is_shard else with_lasting_values(self._graph, present, new)), planned
 
     def _present_config(self) -> Config:
         return NoSettings() if self._run.config is None else self._run.config
@@ -472,5 +489,17 @@ class Changes:
             else:
                 await asyncio.to_thread(write_to_journal, version)
         except user_failure() as error:
-            problem = f"not written to {self.history.place}: {show_error(error)}"
-            self._target.tell("config.journal_failed", problem, "error")
+            self._tell_of_journal(error)
+
+    def _tell_of_journal(self, error: BaseException) -> None:
+        self._target.tell("config.journal_failed", f"not written to {self.history.place}: {show_error(error)}", "error")
+
+
+def _facts_about(config: Config) -> dict[str, Any]:
+    """Return the fields of a Version that describe its configuration."""
+    return {
+        "schema_version": type(config).schema_version,
+        "fingerprint": config.fingerprint(),
+        "values": config.public(),
+        "sources": config.provenance(),
+    }

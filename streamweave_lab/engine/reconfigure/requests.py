@@ -12,7 +12,7 @@ from typing import Any
 
 from streamweave_lab.config.aliases import by_name
 from streamweave_lab.config.history import History, Version, restore_version
-from streamweave_lab.config.model import Config, NoSettings, untuned
+from streamweave_lab.config.model import Config, NoSettings, given_at_run_time, untuned
 from streamweave_lab.config.tuning import DEFAULT, dotted, is_tuning, tuned_values
 
 
@@ -40,7 +40,7 @@ def request_change(config: Config | Mapping[str, Any] | None, changes: Mapping[s
     """Request a new configuration, or changes of the present one by field or dotted name. `changes` take precedence."""
 
     def changed(present: Config) -> Config:
-        base = _with_tuning_of(present, config) if isinstance(config, Config) else present
+        base = _with_tuning_of(present, given_at_run_time(config)) if isinstance(config, Config) else present
         return base.changed(**values) if values else base
 
     values = {**config, **changes} if isinstance(config, Mapping) else changes

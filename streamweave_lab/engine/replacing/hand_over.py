@@ -94,7 +94,7 @@ class HandOver(Replacing):
             resume = self._prepared_resume.result()
         if self._printed_line:
             return replace(resume, changed=self._printed_line)
-        return replace(resume, changed=what_changed(self.graph, resume.kept, resume.gone))
+        return replace(resume, changed=resume.with_settings(what_changed(self.graph, resume.kept, resume.gone)))
 
     def after_begin(self, run: LocalRun) -> None:
         """Say where `run` has begun, and let the views of the earlier run follow it."""
@@ -141,7 +141,7 @@ class HandOver(Replacing):
     def _describe_changes(self, trial: Resume, positions: Mapping[str, int]) -> str:
         """Return the line for the cell, with the `positions` at which the sources have really stopped."""
         kept = {name: replace(each, position=positions.get(name)) for name, each in trial.kept.items()}
-        return what_changed(self.graph, kept, trial.gone)
+        return trial.with_settings(what_changed(self.graph, kept, trial.gone))
 
     # --- Ending the earlier run ---
 

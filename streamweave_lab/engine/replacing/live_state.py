@@ -29,6 +29,7 @@ from streamweave_lab.engine.core.snapshots.capture import capture, with_marks
 from streamweave_lab.engine.drain import Suspend
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.reconfigure.lasting import carry
 from streamweave_lab.engine.replacing.succession import HandedOverState
 from streamweave_lab.engine.resuming.changed_config import config_differs
 from streamweave_lab.engine.resuming.resume import resume_from
@@ -136,8 +137,9 @@ def resume_from_memory(cut: Cut, graph: Graph, config: Config | None, *, allow_c
     checkpoint = cut.as_checkpoint(nodes)
     resume = resume_from(checkpoint, graph, allow_changed=allow_changed, label=EARLIER)
     kept = {name: each for name, each in resume.kept.items() if not _writes_elsewhere(graph[name], each)}
-    differs = config_differs(checkpoint, graph, config, label=EARLIER, made="started")
-    return replace(resume, kept=kept, differs=differs)
+    carried = carry(checkpoint, graph, config)
+    differs = config_differs(checkpoint, graph, carried.config, label=EARLIER, made="started")
+    return replace(resume, kept=kept, differs=differs, carried=carried)
 
 
 @dataclass(frozen=True, slots=True)

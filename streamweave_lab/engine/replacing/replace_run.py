@@ -222,7 +222,7 @@ class Replacing:
         """Open the nodes that can be opened now, check the sinks, and show the results that the trial has found."""
         # A node that resumes must get its state before its configuration.
         try:
-            open_early(run.core, self.config, configures=self.checkpointing.resume is False)
+            open_early(run.core, run.config, configures=self.checkpointing.resume is False)
         except user_failure() as error:
             if not may_be_in_use(error):
                 raise

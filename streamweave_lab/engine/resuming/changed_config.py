@@ -1,7 +1,7 @@
 """Say how the configuration of a run that resumes differs from the one with which its checkpoint was written.
 
-A checkpoint has the values only for this comparison: a run never takes them from it. So what was *tuned* (changed in
-the arguments of nodes) during the earlier run is gone, unless the code, the file or the environment now says the same.
+The new configuration already has the values that last from the earlier run (see `reconfigure/lasting.py`). So what
+differs here is what the new start states otherwise, or no longer states. *Tuning* is the arguments of nodes in it.
 """
 
 from __future__ import annotations

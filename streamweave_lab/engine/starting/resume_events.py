@@ -25,6 +25,8 @@ def announce_resume(run: Execution, resume: Resume) -> None:
     """Add all events about `resume`."""
     if resume.damaged:
         run.events.add("checkpoint.damaged", "; ".join(resume.damaged), level="warning")
+    for event, message, level in resume.carried.events() if resume.carried else ():
+        run.events.add(event, message, level=level)
     if resume.differs:
         run.events.add("config.differs", resume.differs, level="warning")
     if resume.closed:  # the earlier run sent its open windows when it ended
@@ -79,7 +81,8 @@ def _announce_changes(run: Execution, resume: Resume) -> None:
         return
     new_code = nodes_with_new_code(run.graph, resume.kept)
     is_new = new_code or resume.gone or run.graph.nodes.keys() - resume.kept.keys()
-    line = resume.changed or what_changed(run.graph, resume.kept, resume.gone)
+    line = resume.changed or resume.with_settings(what_changed(run.graph, resume.kept, resume.gone))
     run.events.add("run.changed", line, code="new_code" if is_new else "same_code")
-    if new_code and not resume.changed:  # earlier results are from the old code, and the notebook has not said so yet
+    # Earlier results are from the old code, or values are not those in the cell, and the notebook has not said so yet.
+    if (new_code or resume.with_settings("")) and not resume.changed:
         say_under_the_cell(run.name, line)

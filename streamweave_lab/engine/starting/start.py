@@ -163,7 +163,12 @@ class StartOptions:
         """Take the store's lease, and return the state that the run resumes from. Raises: StateError."""
         if isinstance(run.checkpoints, StoreWriter):
             run.checkpoints.take(run.name, partial(_is_alive, ref(run)))
-        return self.checkpointing.resumed(self.graph, self.config, has_lease=True)
+        return self.configure_for(run, self.checkpointing.resumed(self.graph, self.config, has_lease=True))
+
+    def configure_for(self, run: LocalRun, resume: Resume | None) -> Resume | None:
+        """Give a run that has not begun the values that `resume` takes from the earlier run, and return `resume`."""
+        run.changes.begin_with(self.config if resume is None or resume.carried is None else resume.carried.config)
+        return resume
 
     def _add_recording(self, run: LocalRun) -> None:
         """Let the run record its history: in its store if it has one, and else only in memory on request."""
@@ -223,6 +228,7 @@ def _start_here(options: StartOptions, replacing: Replacing) -> LocalRun:
     if not replacing.earlier:
         _take_over(run, options, replacing)
         return run
+    options.configure_for(run, replacing._trial_resume)  # for now; the earlier run may still change its values
     context = copy_context()
     context.run(replacing.open_early, run)  # opens what can be opened while the earlier run is active
     run.replacing = asyncio.create_task(_take_over_later(run, options, replacing), context=context)
@@ -243,7 +249,9 @@ def _take_over(run: LocalRun, options: StartOptions, replacing: Replacing) -> No
     """Begin a run, now that no earlier one of its name is active."""
     assert run.loop is not None  # noqa: S101 - it was built for a loop
     find_in_store = partial(options.find_resume, run)
-    copy_context().run(_begin_monitored, run, run.loop, partial(replacing.find_resume, find_in_store))
+    copy_context().run(
+        _begin_monitored, run, run.loop, lambda: options.configure_for(run, replacing.find_resume(find_in_store))
+    )
     replacing.after_begin(run)
     replacing.forget_earlier_runs()
 

@@ -64,7 +64,7 @@ _ADVICE_BY_LOCAL_ATTRIBUTE = {
     "heartbeat": "run.status().stale_seconds says for how long it has not answered",
     "plan_reload": "write `await run.plan()`",
     "started": "run.status().state says whether it is still starting",
-    **dict.fromkeys(("export", "keep_history", "serve", "watch_config"), _CALL_IT_THERE),
+    **dict.fromkeys(("export", "keep_history", "serve", "trace", "watch_config"), _CALL_IT_THERE),
     **dict.fromkeys(("scheduler", "spread"), "its shards and workers, if it has any, are in run.status()"),
 }
 """The attributes that only a run of this process has, each with what to do instead."""

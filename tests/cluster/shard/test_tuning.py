@@ -181,6 +181,41 @@ def test_a_shard_that_starts_without_any_orders_has_the_tuning_from_the_store(st
     asyncio.run(main())
 
 
+def test_tuning_lasts_over_resumes_on_the_same_shards_on_others_and_on_one_loop(store, tmp_path):
+    async def resumed(shards: int, **options: Any) -> Any:
+        OPENED.clear()
+        run = graph().start(
+            store=store, **{"resume": True} | options, **{"workers": 1, "shards": shards} if shards else {}
+        )
+        run.keep_history(tmp_path / "journal")
+        await run.started()
+        assert {each[-1] for each in OPENED.values()} == {16}
+        assert (
+            run.status().tunable["tax"]["concurrency"]
+            == run.history.versions[0].values["tune"]["tax"]["concurrency"]
+            == 16
+        )
+        said = [event.message for event in run.events if event.event.startswith("config.")]
+        assert said == ["settings kept: tax.concurrency=16"]
+        return run
+
+    async def main() -> None:
+        run = await started(store, checkpoint_every=3600)
+        await run.tune("tax", concurrency=16)
+        run = await resumed(SHARDS)  # no commit has the value yet
+        assert in_force(run)[:2] == (16, 32)
+        await run.savepoint("tuned")
+        await (await resumed(0)).suspend()
+        run = await resumed(3)
+        await run.tune("tax", concurrency=2)
+        await run.suspend()
+        await (await resumed(3, resume="tuned")).suspend()
+        run = graph().start(store=store, resume=True, workers=1)
+        assert run.config.public() == {"tune": {"tax": {"concurrency": 16}}}
+
+    asyncio.run(main())
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("shards", [0, 3])
 def test_tuning_from_a_file_holds_from_the_start_and_a_resume_without_it_says_what_it_drops(store, tmp_path, shards):

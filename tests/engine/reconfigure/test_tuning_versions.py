@@ -203,7 +203,8 @@ async def test_a_run_without_a_configuration_rolls_back_to_what_an_earlier_proce
 @pytest.mark.parametrize(
     ("is_undone", "in_code", "in_file", "difference"),
     [
-        (False, 4, None, "tune.tax.concurrency: 16 → 4, as in the code"),
+        (False, 4, None, None),
+        (False, 2, None, "tune.tax.concurrency: 16 → 2, as in the code"),
         (False, 4, 8, "tune.tax.concurrency: 16 → 8"),
         (False, 4, 16, None),
         (False, 16, None, None),
