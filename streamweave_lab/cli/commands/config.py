@@ -115,8 +115,8 @@ def set_values(
 ) -> None:
     """Change live settings of a run, as in `config set least=0`. It applies all changes or none.
 
-    Lists and tables are JSON. No file is written, so the values last until a run begins anew, or its start states others.
-    Exit codes: 0 applied, 78 refused.
+    Lists and tables are JSON. No file is written, so the values last until a run begins anew, or its start states
+    others. Exit codes: 0 applied, 78 refused.
     """
     from streamweave_lab.cli.commands.remote import reload_result, request
 

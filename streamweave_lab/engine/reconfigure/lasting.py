@@ -20,13 +20,13 @@ from typing import Any
 from pydantic import BaseModel
 
 from streamweave_lab.config.aliases import fields_of
-from streamweave_lab.config.fields import leaves, section, values_of
+from streamweave_lab.config.fields import Leaf, leaves, section, values_of
 from streamweave_lab.config.messages import field_of, short
 from streamweave_lab.config.model import Config, NoSettings, as_json, changed_at_run_time, lasting_values
 from streamweave_lab.config.tuning import is_tuning, node_and_argument
 from streamweave_lab.engine.reconfigure.fitting import misfits
 from streamweave_lab.engine.reconfigure.settings import conversion_problems
-from streamweave_lab.errors import ConfigError, user_failure
+from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import printable, some_of
 from streamweave_lab.state.store import Checkpoint
@@ -64,9 +64,10 @@ class Carried:
 def with_lasting_values(graph: Graph, present: Config, new: Config) -> Config:
     """Return `new`, which follows `present` in a run of `graph`, with a note on each value that the run was given."""
     old_values, values = values_of(present), values_of(new)
+    secrets = {leaf.name for leaf in leaves(type(new)) if leaf.holds_secret}
     # A start's own argument may be made with `changed` too. So a value must also have changed during a run.
     notes = {
-        name: _note(graph, new, name, values[name])
+        name: {"not_stored": "secrets are never stored"} if name in secrets else _note(graph, new, name, values[name])
         for name in changed_at_run_time(new)
         if name in values
         and (name in lasting_values(present) or name not in old_values or values[name] != old_values[name])
@@ -80,11 +81,9 @@ def with_lasting_values(graph: Graph, present: Config, new: Config) -> Config:
 
 def _note(graph: Graph, config: Config, name: str, value: Any) -> dict[str, Any]:
     model = type(config)
-    if any(leaf.holds_secret and leaf.name == name for leaf in leaves(model)):
-        return {"not_stored": "secrets are never stored"}
-    with suppress(user_failure()):
+    with suppress(ConfigError):  # a strict field refuses a list for a tuple, for example
         stored = as_json(value)
-        if type(stored) is type(value) in (bool, int, float, str) or config.changed(**{name: stored}) == config:
+        if type(value) in (bool, int, float, str) or config.changed(**{name: stored}) == config:
             in_code = _value_in_code(graph, model, name)
             return {"value": stored, "in_code": in_code, "schema_version": model.schema_version}
     return {"not_stored": "JSON cannot hold its value"}
@@ -122,22 +121,24 @@ def carry(checkpoint: Checkpoint | None, graph: Graph, config: Config | None) ->
         return Carried(config)
     start = NoSettings() if config is None else config
     model = type(start)
-    stated = _stated_in(start)
+    stated, all_fields = _stated_in(start), list(leaves(model))
     values, reasons = {}, {}
     for name, note in notes.items():
         if any(_is_in(name, other) or _is_in(other, name) for other in stated):
             continue
-        if reason := _why_gone(graph, model, name, note):
+        if reason := _why_gone(graph, model, all_fields, name, note):
             reasons[name] = reason
         elif note["in_code"] == _value_in_code(graph, model, name):  # else the code was edited, and wins
             values[name] = note["value"]
-    carried, refused = _with_those_that_fit(graph, start, values)
-    reasons |= refused
-    kept = {name: notes[name] for name in values if name not in refused}
+    while values and (refused := _refusals(graph, start, values)):
+        reasons |= refused
+        values = {name: value for name, value in values.items() if name not in refused}
+    kept = {name: notes[name] for name in values}
     if kept:
-        carried._lasting_values = {**lasting_values(start), **kept}
+        config = start.changed(**values)
+        config._lasting_values = {**lasting_values(start), **kept}
     return Carried(
-        carried if kept else config,
+        config,
         tuple(_shown(model, name, note) for name, note in kept.items()),
         tuple(
             str(reason) if field_of(reason) == name else f"{_shown(model, name, notes[name])} ({reason})"
@@ -166,7 +167,7 @@ def _was_passed(model: BaseModel, name: str) -> bool:
     return first in model.model_fields_set and (not rest or _was_passed(getattr(model, first), rest))
 
 
-def _why_gone(graph: Graph, model: type[Config], name: str, note: Mapping[str, Any]) -> str:
+def _why_gone(graph: Graph, model: type[Config], all_fields: list[Leaf], name: str, note: Mapping[str, Any]) -> str:
     """Return why a value has no place in the new run, whatever it is; "" if it has one."""
     if "value" not in note:
         return str(note["not_stored"])
@@ -175,7 +176,7 @@ def _why_gone(graph: Graph, model: type[Config], name: str, note: Mapping[str, A
         if node not in graph.nodes:
             return f"there is no node {node} any more"
         return "" if argument in graph[node]._tunable_arguments() else f"{node} cannot tune it any more"
-    fields = [leaf for leaf in leaves(model) if _is_in(leaf.name, name)]
+    fields = [leaf for leaf in all_fields if _is_in(leaf.name, name)]
     if not fields:
         return "there is no such setting any more"
     if note["schema_version"] != model.schema_version:
@@ -183,24 +184,26 @@ def _why_gone(graph: Graph, model: type[Config], name: str, note: Mapping[str, A
     return "" if all(leaf.live for leaf in fields) else "it is not live any more"
 
 
-def _with_those_that_fit(graph: Graph, start: Config, values: Mapping[str, Any]) -> tuple[Config, dict[str, str]]:
-    """Return `start` with as many of `values` as it and the graph accept, and the reason against each other one."""
-    config, refused = start, dict.fromkeys(values, "")
-    # A validator may compare fields. So all are tried together, and then each alone, twice because of their order.
-    for names in [list(values), *2 * [[name] for name in values]]:
-        if not names or names[0] not in refused:
-            continue
-        try:
-            changed = config.changed(**{name: values[name] for name in names})
-            problems = misfits(graph, changed) or tuple(conversion_problems(graph, start, changed))
-        except ConfigError as error:
-            problems = error._with_fields
-        if problems:
-            refused[names[0]] = problems[0]
-        else:
-            config = changed
-            refused = {name: reason for name, reason in refused.items() if name not in names}
-    return config, refused
+def _refusals(graph: Graph, start: Config, values: Mapping[str, Any]) -> dict[str, str]:
+    """Return some of the `values` that `start` or the graph refuses, each with the reason; none if all fit together."""
+    if not (problems := _problems(graph, start, values)):
+        return {}
+    if named := {name: problem for problem in problems for name in values if _is_in(field_of(problem), name)}:
+        return named
+    # A validator that compares fields names none of them. So look for one value without which the others fit.
+    suspects = [name for name in values if not is_tuning(type(start), name)] or list(values)
+    for suspect in suspects:
+        if not _problems(graph, start, {name: value for name, value in values.items() if name != suspect}):
+            return {suspect: problems[0]}
+    return dict.fromkeys(suspects, problems[0])
+
+
+def _problems(graph: Graph, start: Config, values: Mapping[str, Any]) -> tuple[str, ...]:
+    try:
+        changed = start.changed(**values)
+    except ConfigError as error:
+        return error._with_fields
+    return misfits(graph, changed) or tuple(conversion_problems(graph, start, changed))
 
 
 def _shown(model: type[Config], name: str, note: Mapping[str, Any]) -> str:

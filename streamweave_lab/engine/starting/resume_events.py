@@ -25,8 +25,9 @@ def announce_resume(run: Execution, resume: Resume) -> None:
     """Add all events about `resume`."""
     if resume.damaged:
         run.events.add("checkpoint.damaged", "; ".join(resume.damaged), level="warning")
-    for event, message, level in resume.carried.events() if resume.carried else ():
-        run.events.add(event, message, level=level)
+    if resume.carried is not None:
+        for event, message, level in resume.carried.events():
+            run.events.add(event, message, level=level)
     if resume.differs:
         run.events.add("config.differs", resume.differs, level="warning")
     if resume.closed:  # the earlier run sent its open windows when it ended

@@ -8,10 +8,10 @@ from datetime import date, timedelta
 from decimal import Decimal
 from functools import wraps
 from pathlib import Path
-from typing import ClassVar
+from typing import Annotated, ClassVar
 
 import pytest
-from pydantic import SecretStr, model_validator
+from pydantic import SecretStr, Strict, model_validator
 
 import streamweave_lab as sw
 from streamweave_lab.engine.resuming import describe_changes
@@ -275,12 +275,14 @@ async def test_values_that_depend_on_each_other_last_beside_one_that_is_refused(
 async def test_a_secret_and_a_value_that_json_would_change_are_named_and_not_stored(start, tmp_path):
     class Odd(Plant):
         since: date | str = sw.live("ever")
+        until: Annotated[date, Strict()] = sw.live(date.max)
 
-    await (await start(plain(), Odd())).configure(key="second hush", since=date(2025, 1, 1))
+    await (await start(plain(), Odd())).configure(key="second hush", since=date(2025, 1, 1), until=date.min)
     run = await start(plain(), Odd())
     assert run.config == Odd()
     assert said(run, "config.not_kept") == [
-        "settings not kept: key (secrets are never stored), since (JSON cannot hold its value)"
+        "settings not kept: key (secrets are never stored), since (JSON cannot hold its value), "
+        "until (JSON cannot hold its value)"
     ]
     assert not any(b"hush" in file.read_bytes() for file in tmp_path.rglob("*") if file.is_file())
 
