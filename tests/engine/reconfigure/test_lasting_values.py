@@ -281,8 +281,10 @@ async def test_a_secret_and_a_value_that_json_would_change_are_named_and_not_sto
     run = await start(plain(), Odd())
     assert run.config == Odd()
     assert said(run, "config.not_kept") == [
-        "settings not kept: key (secrets are never stored), since (JSON cannot hold its value), "
-        "until (JSON cannot hold its value)"
+        (
+            "settings not kept: key (secrets are never stored), since (JSON cannot hold its value), "
+            "until (JSON cannot hold its value)"
+        )
     ]
     assert not any(b"hush" in file.read_bytes() for file in tmp_path.rglob("*") if file.is_file())
 
