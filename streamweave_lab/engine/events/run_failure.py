@@ -46,12 +46,13 @@ def explain_failure(run: Execution, node: str, item: Any, error: BaseException, 
 
 
 def add_failure_events(run: Execution, node: str, item: Any, error: BaseException) -> None:
-    """Add the event node.failed if a node is to blame, run.kept if the run could keep anything, and run.failed."""
+    """Add the events run.kept if a resume is possible at all, node.failed if a node is to blame, and run.failed."""
     assert run.failure is not None  # noqa: S101 - it is why the run has ended
     code = problem_code(error)
+    if run.kept is not None:
+        run.events.add("run.kept", run.kept.message, code=run.kept.code)
     if not node:
         message = str(error) if isinstance(error, StreamweaveError) else run.error_shown(error)
-        _add_kept_event(run)
         run.add_end_event("run.failed", message, "error", quotes=message, code=code)
         return
     if item is not NO_ITEM and node in run.core.by_name:
@@ -64,13 +65,7 @@ def add_failure_events(run: Execution, node: str, item: Any, error: BaseExceptio
     run.events.add(
         "node.failed", message, level="error", node=node, item=item, error=error, quotes=error_text, code=code
     )
-    _add_kept_event(run)
     run.add_end_event("run.failed", f"failed in {node}", "error", code=code)
-
-
-def _add_kept_event(run: Execution) -> None:
-    if run.kept is not None:
-        run.events.add("run.kept", run.kept.message, code=run.kept.code)
 
 
 def _item_text(graph: Graph, node: str, item: Any) -> str | None:

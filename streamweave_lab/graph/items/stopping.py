@@ -48,7 +48,9 @@ class Stopper:
 
     def is_fatal(self, error: BaseException) -> bool:
         """Return whether the node has to stop if it meets this error for an item."""
-        return self.stops_at_errors or (error is Stopper.interrupt and self._fail is not None)
+        if issubclass(type(error), KeyboardInterrupt):
+            return error is Stopper.interrupt and self._fail is not None
+        return self.stops_at_errors
 
     def stops_at(self, item: Any, error: BaseException) -> bool:
         """Stop if `error` is fatal and `item` is the present one of the loop. Return whether the node has stopped."""

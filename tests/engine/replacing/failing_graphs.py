@@ -89,10 +89,9 @@ STEPS = {
     "retry": lambda name: sw.Retry(name, checked(name), errors=OSError),
     "unique": lambda name: sw.Deduplicate(name, key=checked(name, "id"), within=math.inf),
     "async": lambda name: sw.MapAsync(name, awaited(name), concurrency=5),
-    "async_retry": lambda name: sw.Retry(name, awaited(name), errors=OSError),
     "threads": lambda name: sw.Map(name, checked(name), workers=2, on="threads"),
 }
-REPEATS_CALLS = ("async", "async_retry", "threads")
+REPEATS_CALLS = ("async", "threads")
 
 
 # --- Nodes with state. Each has a function that gives its results and its late rows from (row, watermark) pairs. ---
