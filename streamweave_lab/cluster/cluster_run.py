@@ -251,7 +251,8 @@ class ClusterRun(BaseRun):
         began = SYSTEM_CLOCK.now()
         self._cluster.want("stop", seconds=0.0)
         await self.over()
-        return Stopped(SYSTEM_CLOCK.now() - began, self.dropped, self._cluster.events.replaced_by, self.status().losses)
+        losses = self.status().own_losses
+        return Stopped(SYSTEM_CLOCK.now() - began, self.dropped, self._cluster.events.replaced_by, losses)
 
     @on_own_loop
     async def checkpoint(self) -> Checkpointed:

@@ -78,7 +78,7 @@ class _HostedJob:
         """Keep an event of a shard for the next heartbeat, unless users should not see it from each shard."""
         if event.event.startswith("shard."):
             logging.getLogger("distributed.worker").warning("%s: %s", self.job.plan.graph.name, event.message)
-        if event.event.startswith(_COORDINATOR_EVENTS) and event.event != "run.changed":
+        if event.event.startswith(_COORDINATOR_EVENTS) and event.event not in ("run.changed", "run.earlier_losses"):
             return
         if event.node and event.node not in self.job.plan.graph.nodes:  # a hidden end of an edge between shards
             return

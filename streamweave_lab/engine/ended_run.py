@@ -84,11 +84,11 @@ class EndedRun(AnyRun):
     async def drain(self, timeout: Duration = 0.0) -> Drained:
         """Return what the run dropped at its end, as the report of a drain."""
         has_failed = self.failure is not None
-        return drained_after_end(self.dropped, self.last_status.losses, self.replaced_by, has_failed=has_failed)
+        return drained_after_end(self.dropped, self.last_status.own_losses, self.replaced_by, has_failed=has_failed)
 
     async def stop(self) -> Stopped:
         """Return what the run dropped at its end, as the report of a stop."""
-        return Stopped(0.0, self.dropped, self.replaced_by, self.last_status.losses)
+        return Stopped(0.0, self.dropped, self.replaced_by, self.last_status.own_losses)
 
     def ask(self, verb: Verb, /, *_args: Any, **_kwargs: Any) -> Future[Any]:
         """Return a finished future: the report for "drain" and "stop", and an IllegalMoveError for other verbs.

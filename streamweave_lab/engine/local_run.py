@@ -31,7 +31,7 @@ from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.questions.routing import LocalInsight
 from streamweave_lab.engine.questions.tap import Tapped, ports_to_tap, tap_ports
 from streamweave_lab.engine.readings.build_status import build_status
-from streamweave_lab.engine.readings.read_losses import read_losses
+from streamweave_lab.engine.readings.read_losses import read_all_losses
 from streamweave_lab.engine.reconfigure.changes import Changes
 from streamweave_lab.engine.reconfigure.target import BarrierTarget
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped, drained_after_end
@@ -120,7 +120,7 @@ class LocalRun(BaseRun):
         if runner is None:
             raise KeyError(f"run {self.name!r} has no node {name!r}; it has {', '.join(self.graph.nodes)}")
         # `from_run` ties the node's tables and charts to this run. They call `trouble` to warn of incomplete results.
-        trouble = partial(trouble_of, self, lambda run: read_losses(run.core))
+        trouble = partial(trouble_of, self, lambda run: read_all_losses(run.core))
         # Editors complete from this annotation, so it names the commonest result. Type checkers get Any.
         node: Collect[Any] = from_run(cast("Any", runner.node), self, self.execution.secrets, trouble)
         return node

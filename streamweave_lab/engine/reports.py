@@ -26,7 +26,7 @@ class Drained:
     replaced_by: str = ""
     """The text "replaced by a newer run of …" if that is why the run ended; "" otherwise."""
     losses: tuple[Loss, ...] = field(default=(), compare=False)
-    """Everything that the run has dropped, as in `Status.losses`. It includes `dropped`."""
+    """Everything that the run has dropped, as in `Status.own_losses`. It includes `dropped`."""
 
 
 def drained_after_end(

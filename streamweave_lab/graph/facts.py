@@ -115,6 +115,9 @@ class Facts(NamedTuple):
     replaces_by: tuple[str, ...] = ()
     """The key columns, if a row that it writes replaces an earlier one with the same key."""
 
+    initials: Callable[[], Mapping[str, object]] = dict
+    """Returns the values or folds with which each key or window begins, by what messages call them."""
+
     # --- For the Status. ---
 
     counters: Mapping[str, Callable[[], int | None]] = MappingProxyType({})

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Literal
 
 from streamweave_lab.engine.events.event_log import warn
-from streamweave_lab.engine.readings.read_losses import warn_of_losses
+from streamweave_lab.engine.readings.read_losses import read_all_losses, warn_of_losses
 from streamweave_lab.engine.reconfigure.fitting import config_for_start
 from streamweave_lab.engine.resuming.resume import CheckpointOptions, resume_choice
 from streamweave_lab.engine.starting.given_store import given_store
@@ -114,7 +114,7 @@ def run_to_end(
             find_resume=find_resume,
         )
         run = run_one_loop_to_end(graph, config, deterministic=deterministic, checkpointing=checkpointing)
-        losses = run.execution.losses
+        losses = read_all_losses(run.core)
     else:
         from streamweave_lab.cluster.virtual import run_shards_to_end
 

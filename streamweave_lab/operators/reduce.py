@@ -149,6 +149,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
             columns=self._row_layout.names if self._row_layout else None,
             multiplies=False,
             lineage="running",
+            initials=lambda: {"initial=": self._fold or self._initial},
         )
 
     def _bind(self, config: Any) -> Callable[..., Any]:

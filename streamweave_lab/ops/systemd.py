@@ -261,7 +261,7 @@ def _describe_state(status: Status) -> str:
     if status.state == "draining" and drain is not None:
         return f"draining for {drain.seconds:.0f} s, now {drain.phase}"
     if status.state == "stopped" and drain is not None:
-        return f"drained, {losses_text(status.losses, '0 items dropped')}"
+        return f"drained, {losses_text(status.own_losses, '0 items dropped')}"
     return status.state
 
 

@@ -29,7 +29,7 @@ from streamweave_lab.status.condition import ReasonCause, reasons_of
 from streamweave_lab.status.full_slots import FullSlots
 from streamweave_lab.status.graph_lines import graph_lines
 from streamweave_lab.status.lateness.figures import LateFigures
-from streamweave_lab.status.losses import Loss, losses_of_node
+from streamweave_lab.status.losses import Loss, losses_of_node, losses_text, summed
 from streamweave_lab.status.outside import Delivery, ServerStatus, SplitLag
 from streamweave_lab.status.run_end import RunEnd
 
@@ -634,6 +634,8 @@ class Status(_Document):
     infinite one is None. On workers they hold for each shard."""
     with_old_code: tuple[str, ...] = ()
     """The `edited` nodes that still run the code from before the edit."""
+    earlier_losses: tuple[Loss, ...] = ()
+    """The part of `losses` that came with the state from which the run has resumed, and that no counter has."""
 
     def __str__(self) -> str:
         return text_of(self)
@@ -643,7 +645,12 @@ class Status(_Document):
     @computed_field  # type: ignore[prop-decorator]  # mypy does not support decorators on a property
     @property
     def losses(self) -> tuple[Loss, ...]:
-        """Everything that the run has dropped, by place and cause; empty if nothing is lost."""
+        """Everything that the results lack, by place and cause, also from before a resume; empty if nothing is lost."""
+        return summed((*self.own_losses, *self.earlier_losses))
+
+    @property
+    def own_losses(self) -> tuple[Loss, ...]:
+        """The part of `losses` that the counters of nodes and edges have. On workers, these go on after a resume."""
         in_nodes = (
             loss
             for node in self.nodes
@@ -684,6 +691,8 @@ def text_of(status: Status) -> str:
     lines = [_run_line(status), *graph_lines(status)]
     if status.shards:
         lines.insert(1, f"  {shards_text(status)}")
+    if status.earlier_losses:
+        lines.append(f"  {losses_text(status.earlier_losses)}")
     return printable("\n".join(lines))
 
 

@@ -106,7 +106,7 @@ def dropped_at_end(status: Status) -> dict[str, int]:
     """Return how many items were dropped because the run ended, by edge or node."""
     # Prefer the count in the event of the end: only there does an older release report the items inside nodes.
     reported = next((event.dropped for event in status.events if event.event in _END_EVENTS and event.dropped), None)
-    return reported or by_the_end(status.losses)
+    return reported or by_the_end(status.own_losses)
 
 
 def error_of(status: Status) -> str:

@@ -2,12 +2,15 @@
 
 The Status lists one `Loss` for each place and cause. The console, the commands and the warnings all take their numbers
 and words from the functions here, so that they agree.
+
+Losses last as long as the results that lack the items. So `Status.losses` has those of the runs from which a run has
+resumed too. Counters, exit codes and the reports of a drain or stop go by `Status.own_losses`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from streamweave_lab.showing import how_many
@@ -28,6 +31,7 @@ def warns_of_data(event: str, level: str) -> bool:
         "node.value_shared",
         "run.began_anew",
         "run.going_back",
+        "node.edit_ignored",
     )
     return level == "warning" and event.startswith(prefixes)
 
@@ -72,6 +76,7 @@ _WORDING_BY_CAUSE = {
             "and return them from snapshot() for a suspend"
         ),
     ),
+    "discarded": _Wording("discarded with the state of {0}", ""),
     "pipe": _Wording("from the pipe of {0}", "{0} has ended before its pipe; to lose nothing, end the writer first"),
     "input": _Wording("", "{0} could not read all of its input, or cannot tell; see its warnings among the events"),
     "partly_late": _Wording(
@@ -83,13 +88,15 @@ _WORDING_BY_CAUSE = {
     ),
 }
 _ADVICE_AFTER_CURE = "items came too late for {0} under an earlier lag; the present lag keeps such items"
+_ADVICE_AFTER_RESUME = "the results still lack {lacking} of {place}; only a start without resume= makes them anew"
 _DEFAULT_WORDING = _Wording("in {0}", "")
 _TEXT_OF_UNCOUNTED = {
     "forgotten": "{0} has forgotten earlier items in a restart",
+    "discarded": "the state of {0} was discarded",
     "input": "{0} may have lost input",
     "partly_late": "items came too late for some results of {0}",
 }
-"""The causes that add nothing to the number of dropped items, and what to say instead of a number."""
+"""The causes for which `items` may be 0, and what to say instead of a number."""
 
 
 @dataclass(frozen=True)
@@ -114,23 +121,32 @@ class Loss:
       `items` is 0; the events data.items_forgotten say how many items the state lacks.
     - "partly_late": items were used, but came too late for some results. None is dropped, so `items` is 0; the
       node's `partly_late` counts them.
+    - "discarded": a resume with `allow_changed=True` has dropped the state of a removed or renamed node, in which they
+      waited. `items` is 0 for state that cannot be counted, such as totals.
     - "other": an older release has counted them without a cause.
     """
     items: int
     is_cured: bool = False
     """Of late items: whether the lag has been tuned since, so that it keeps such items."""
+    is_earlier: bool = False
+    """Whether all of it happened before the run resumed, or at that moment."""
 
     @property
     def advice(self) -> str:
         """What happens and how to avoid it; empty for the causes "end", "forgotten" and "other"."""
+        if self.is_earlier:
+            lacking = how_many(self.items, "item") if self.items else "some items"
+            return _ADVICE_AFTER_RESUME.format(lacking=lacking, place=self.place)
         if self.is_cured:
             return _ADVICE_AFTER_CURE.format(self.place)
         return _WORDING_BY_CAUSE.get(self.cause, _DEFAULT_WORDING).advice.format(self.place)
 
     def __str__(self) -> str:
-        if self.cause in _TEXT_OF_UNCOUNTED:
-            return _TEXT_OF_UNCOUNTED[self.cause].format(self.place)
-        return f"{self.items:,} {_WORDING_BY_CAUSE.get(self.cause, _DEFAULT_WORDING).after_count.format(self.place)}"
+        when = " before the resume" if self.is_earlier and self.cause != "discarded" else ""
+        if self.cause in _TEXT_OF_UNCOUNTED and not self.items:
+            return _TEXT_OF_UNCOUNTED[self.cause].format(self.place) + when
+        words = _WORDING_BY_CAUSE.get(self.cause, _DEFAULT_WORDING).after_count.format(self.place)
+        return f"{self.items:,} {words}{when}"
 
 
 def losses_of_node(name: str, dropped: int, by_cause: Mapping[str, int], late: LateFigures | None) -> Iterator[Loss]:
@@ -141,6 +157,15 @@ def losses_of_node(name: str, dropped: int, by_cause: Mapping[str, int], late: L
             yield Loss(name, cause, items, is_cured=is_lag_enough and cause in ("late", "partly_late"))
     if (unexplained := dropped - sum(by_cause.values())) > 0:
         yield Loss(name, "other", unexplained)
+
+
+def summed(losses: Iterable[Loss]) -> tuple[Loss, ...]:
+    """Return one loss for each place and cause. All but its number is that of the first one."""
+    by_kind: dict[tuple[str, str], Loss] = {}
+    for loss in losses:
+        first = by_kind.get((loss.place, loss.cause))
+        by_kind[loss.place, loss.cause] = loss if first is None else replace(first, items=first.items + loss.items)
+    return tuple(by_kind.values())
 
 
 def by_the_end(losses: Iterable[Loss]) -> dict[str, int]:

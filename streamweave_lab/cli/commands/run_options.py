@@ -53,7 +53,7 @@ run_options = stacked(
         is_flag=True,
         help="Start from the beginning. Old checkpoints stay until --keep newer ones replace them.",
     ),
-    click.option("--allow-changed", is_flag=True, help="Resume even if the graph has other nodes than the checkpoint."),
+    click.option("--allow-changed", is_flag=True, help="Resume even if nodes with state were added or removed."),
     address_option("Serve probes, metrics and controls over HTTP here; port 0: any free port."),
     click.option(
         "--token-file",

@@ -43,7 +43,7 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
         edges = [each.model_copy(update={"queued": 0, "dropped": each.dropped + each.queued}) for each in status.edges]
         nodes = tuple(_count_unreported_as_dropped(each, roster) for each in status.nodes)
         status = status.model_copy(update={"edges": tuple(edges), "nodes": nodes})
-    losses = status.losses
+    losses = status.own_losses
     if warning := events.warn_of_leftovers(losses, is_orderly=is_clean):
         say_under_the_cell(status.graph, warning.message, is_warning=True)
     dropped = by_the_end(losses)  # only what the end itself has dropped, by edge and node
@@ -116,12 +116,12 @@ def drained(last: Status, roster: Roster, seconds: float) -> Drained:
         complete = not dropped and not has_items and last.state != "failed"
     problem = last.checkpoint.problem if last.checkpoint else None
     held_by = last.drain.held_by if last.drain else ()
-    return Drained(complete, seconds, phases, dropped, held_by, problem, losses=last.losses)
+    return Drained(complete, seconds, phases, dropped, held_by, problem, losses=last.own_losses)
 
 
 def suspended(last: Status, roster: Roster, seconds: float) -> Checkpointed:
     """Return the report of a suspend from the last Status."""
-    dropped, losses = dropped_at_end(last), last.losses
+    dropped, losses = dropped_at_end(last), last.own_losses
     if how_ended(last) != "suspended":
         problem = last.events[0].message  # the newest event says how the run ended instead
         return Checkpointed(committed=False, seconds=seconds, problem=problem, dropped=dropped, losses=losses)

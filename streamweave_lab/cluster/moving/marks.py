@@ -9,6 +9,7 @@ a channel is the name under which the node knows one of its incoming edges:
 - UNREAD: by channel, the items that were on their way at a move. AWAKE: the time until which the node ran.
 - FINISHED: the node has sent its last results.
 - "kind", MARK, CODE: the node's class, and fingerprints of its arguments and its code.
+- INITIALS: the first values of its state. LOSSES, HELD, KEEPS: what its results lack, and what would be lost with it.
 """
 
 from __future__ import annotations
@@ -19,7 +20,9 @@ from typing import Any
 
 from streamweave_lab.engine.core.event_time.downtime import AWAKE
 from streamweave_lab.engine.core.snapshots.capture import FINISHED, UNREAD
+from streamweave_lab.engine.core.snapshots.carried import KEEPS
 from streamweave_lab.engine.core.snapshots.code_marks import CODE
+from streamweave_lab.engine.core.snapshots.initials import INITIALS
 from streamweave_lab.engine.core.snapshots.made_with import MARK
 from streamweave_lab.status.shards.combined import RECEIVE
 
@@ -35,7 +38,9 @@ def merged_marks(saved: Sequence[Marks], shards: int) -> Marks:
     """
     is_complete = len(saved) == shards
     first = saved[0] if saved else {}
-    merged = {name: first[name] for name in ("kind", MARK, CODE) if name in first}
+    merged = {name: first[name] for name in ("kind", MARK, CODE, KEEPS) if name in first}
+    if initials := [marks[INITIALS] for marks in saved if INITIALS in marks]:  # a shard without items has none
+        merged[INITIALS] = initials[0]
     awake_times = [marks[AWAKE] for marks in saved if AWAKE in marks]
     if awake_times:
         merged[AWAKE] = max(awake_times)  # an idle shard has not saved for a while

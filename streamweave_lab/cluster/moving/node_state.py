@@ -31,6 +31,7 @@ from streamweave_lab.connector_base.driver.handover import handed_over
 from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.capture import migrated
+from streamweave_lab.engine.core.snapshots.carried import summed_marks
 from streamweave_lab.engine.core.snapshots.kept_counts import summed_counts
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.facts import facts_of
@@ -138,7 +139,7 @@ def _can_divide(node: Node) -> bool:
 def redivided_snapshots(node: Node, saved: SavedRun, next_run: NextRun) -> dict[int, NodeSnapshot]:
     """Return a snapshot for each of the node's next shards. Raises: StateError.
 
-    Counts and a source's position are only ever summed over the shards, so the first shard gets their totals.
+    Counts, losses and a source's position are only ever summed over the shards, so the first shard gets their totals.
     """
     old = saved.snapshots_of(node.name)
     old_states = _migrated_states(node, {shard: each for shard, each in old.items() if each.state is not None})
@@ -151,10 +152,10 @@ def redivided_snapshots(node: Node, saved: SavedRun, next_run: NextRun) -> dict[
         shard: NodeSnapshot(node.state_version, states.get(shard), marks, position, node.pickled_state)
         for shard in shards
     }
-    first = snapshots[shards[0]]
+    first = replace(snapshots[shards[0]], marks=marks | summed_marks([each.marks for each in old.values()]))
     counts = [each.marks["counts"] for each in old.values() if "counts" in each.marks]
     if counts:
-        first = replace(first, marks=marks | {"counts": summed_counts(counts)})
+        first = replace(first, marks=first.marks | {"counts": summed_counts(counts)})
     if is_source:
         first = replace(first, position=sum(each.position or 0 for each in old.values()))
     return snapshots | {shards[0]: first}

@@ -23,10 +23,11 @@ from streamweave_lab.cluster.resuming.copies import copy_current, delete_copy
 from streamweave_lab.cluster.resuming.finding import find
 from streamweave_lab.cluster.resuming.shard_state import current_shard_log, find_head
 from streamweave_lab.cluster.resuming.trial import try_nodes
-from streamweave_lab.cluster.resuming.upgrade import check_nodes, prepare_upgrade, take_over_state
+from streamweave_lab.cluster.resuming.upgrade import prepare_upgrade, take_over_state
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.resuming.changed_config import config_differs
+from streamweave_lab.engine.resuming.changed_nodes import compare_nodes
 from streamweave_lab.engine.resuming.going_back import Effect, WayBack
 from streamweave_lab.engine.resuming.resume import ResumeChoice
 from streamweave_lab.engine.starting.begin_sinks import fresh_start_warning
@@ -71,12 +72,14 @@ class Beginning:
         """A sentence for each newer state that was skipped because it is damaged."""
 
     def shards_for(self, graph: Graph) -> int:
-        """Return among how many shards to divide the run. Refuse a graph with other nodes, unless that is allowed."""
+        """Return among how many shards to divide the run. Refuse a graph whose changed nodes need `allow_changed`."""
         head = find_head(self.log.store, graph.name, self.resume)  # how the saved state is divided, if there is one
         saved_shards = 0
         if head is not None:
-            label = f"savepoint {self.resume!r}" if isinstance(self.resume, str) else "its saved state"
-            check_nodes(head, graph, label, allow_changed=self._allow_changed)
+            must_check = not self._allow_changed and graph.nodes.keys() != set(head.nodes)
+            if must_check and (state := find(self.log.store, graph.name, self.resume)) is not None:
+                label = f"savepoint {self.resume!r}" if isinstance(self.resume, str) else "its saved state"
+                compare_nodes(state, graph).check(f"{graph.name}: {label}", allow_changed=False)
             saved_shards = head.shards
         return self._shards or saved_shards or DEFAULT_SHARDS
 

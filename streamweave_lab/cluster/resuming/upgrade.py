@@ -19,13 +19,12 @@ from streamweave_lab.cluster.resuming.later_output import settle_later_output
 from streamweave_lab.cluster.resuming.shard_state import current_shard_log
 from streamweave_lab.engine.checkpoints.writer import Cut
 from streamweave_lab.engine.core.snapshots.made_with import check_made_with
+from streamweave_lab.engine.resuming.changed_nodes import NodeChanges, bequeathed, compare_nodes
 from streamweave_lab.engine.resuming.going_back import Effect, WayBack, plan_way_back
 from streamweave_lab.engine.resuming.resume import (
     ResumeChoice,
     check_same_graph,
     decoded_snapshot,
-    describe_node_changes,
-    misfit_error,
 )
 from streamweave_lab.engine.resuming.stored_state import Head, WholeState
 from streamweave_lab.errors import StateError
@@ -33,6 +32,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import how_many, show_error
 from streamweave_lab.state.outages import problem_code
 from streamweave_lab.state.store import Store
+from streamweave_lab.status.losses import Loss
 
 
 @dataclass(frozen=True)
@@ -88,10 +88,15 @@ def prepare_upgrade(
     Raises: StateError if the state cannot be read, does not fit the graph, or cannot be divided as the plan says.
     """
     check_same_graph(state, graph.name)
-    changes = check_nodes(state.head, graph, state.label, allow_changed=allow_changed)
+    nodes, subject = compare_nodes(state, graph), f"{graph.name}: {state.label}"
+    nodes.check(subject, allow_changed=allow_changed)
     saved = _decode(state, graph)
+    changes, losses = tuple(nodes.described), nodes.losses
     for edge, count in dropped_items(saved, graph).items():
         changes += (f"no longer on {edge}, which drops {how_many(count, 'item')} that waited there",)
+        losses.append(Loss(edge, "discarded", count))
+        # A removed node without state needs the option too if items have waited for it.
+        NodeChanges([*changes], bool(nodes.described), losses).check(subject, allow_changed=allow_changed)
     for snapshots in saved.snapshots.values():
         of_nodes = {name: each for name, each in snapshots.items() if name in graph.nodes}  # without hidden nodes
         check_made_with(graph, of_nodes, allow_changed=allow_changed)  # refuses other arguments, such as another key
@@ -99,6 +104,11 @@ def prepare_upgrade(
         moved = move_state(saved, graph, plan)
     except StateError as error:
         raise redacted(error, graph) from error.__cause__
+    # A shard may have only the hidden nodes at the ends of edges.
+    heirs = [shard for shard, by_node in moved.snapshots.items() if by_node.keys() & graph.nodes.keys()]
+    if losses and heirs:
+        with_losses = bequeathed(losses, moved.snapshots[heirs[0]], graph)
+        moved = replace(moved, snapshots={**moved.snapshots, heirs[0]: with_losses})
     # Sinks may have written rows after this state was saved.
     after, sink_effects = settle_later_output(store, state, graph, plan, moved)
     key_warnings = tuple(_warn_of_changed_keys(node) for node in misplaced_nodes(saved, graph))
@@ -111,7 +121,7 @@ def prepare_upgrade(
         state.savepoint_name,
         state.savepoint,
         allow_changed=allow_changed,
-        moved_nodes=_nodes_in(state.head),
+        moved_nodes=state.head.nodes,
     )
     # What was decided for a sink above replaces the general sentence about it.
     decided = {effect.node: effect for effect in sink_effects}
@@ -150,14 +160,6 @@ def take_over_state(
     return prepare_upgrade(store, state, graph, plan, allow_changed=allow_changed)
 
 
-def check_nodes(head: Head, graph: Graph, label: str, *, allow_changed: bool) -> tuple[str, ...]:
-    """Describe how the nodes of a graph differ from those of a state. Raises: StateError unless that is allowed."""
-    changes = describe_node_changes(_nodes_in(head), graph)
-    if changes and not allow_changed:
-        raise misfit_error(f"{graph.name}: {label}", changes)
-    return tuple(changes)
-
-
 def redacted(error: StateError, graph: Graph) -> StateError:
     """Return `error` with the text of its cause redacted by the graph. An error of user code may quote an item."""
     cause = error.__cause__
@@ -169,7 +171,7 @@ def redacted(error: StateError, graph: Graph) -> StateError:
 def _decode(state: WholeState, graph: Graph) -> SavedRun:
     """Return a stored state as values, without the nodes that `graph` lacks. Raises: StateError."""
     head = state.head
-    removed = set(_nodes_in(head)) - graph.nodes.keys()
+    removed = set(head.nodes) - graph.nodes.keys()
     snapshots = {}
     for shard, part in state.parts.items():
         names = part.nodes.keys() - removed
@@ -186,11 +188,6 @@ def _decode(state: WholeState, graph: Graph) -> SavedRun:
     if not head.shards:  # the state of one loop
         return SavedRun(layout=None, shards=1, snapshots=snapshots, blocks=blocks)
     return SavedRun(head.layout, head.shards, snapshots, blocks)
-
-
-def _nodes_in(head: Head) -> list[str]:
-    """Return the names of a state's nodes. Its layout also has entries for edges and keys, without shards."""
-    return [name for name, shards in head.layout.items() if shards]
 
 
 def _warn_of_changed_keys(node: str) -> Effect:

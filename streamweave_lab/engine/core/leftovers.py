@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
-from streamweave_lab.errors import user_failure
+from streamweave_lab.engine.core.snapshots.carried import held_by
 
 
 def leftovers(
@@ -30,17 +30,9 @@ def _left_in(runner: NodeRunner, final: NodeSnapshot | None, *, unkept: bool) ->
         items += runner.in_slots()
     # A sink with a thread of its own may have ended, and still hold rows that wait for their commit.
     if not runner.ended or unkept or runner.works_apart:
-        return "end", items + _held_by(runner)
+        return "end", items + held_by(runner)
     waits_for_resume = not runner.is_complete and final is not None and final.state is not None
     if not waits_for_resume:
-        items += _held_by(runner)
+        items += held_by(runner)
     emitted_too_late = sum(len(unsent) for unsent, _ in runner.node._emitted.values())
     return "left", items + emitted_too_late
-
-
-def _held_by(runner: NodeRunner) -> int:
-    """Return how many items a node holds; 0 if it cannot say."""
-    try:
-        return max(0, int(runner.node.holds))
-    except user_failure():
-        return 0

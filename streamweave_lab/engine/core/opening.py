@@ -33,6 +33,7 @@ from streamweave_lab.engine.core.runners.split_source import SplitsRunner
 from streamweave_lab.engine.core.runners.streaming import StreamingRunner
 from streamweave_lab.engine.core.runners.waiting_node import AsyncRetryRunner, WaitingRunner
 from streamweave_lab.engine.core.snapshots.capture import UNREAD, Restorable, capture, restore
+from streamweave_lab.engine.core.snapshots.initials import initials_of
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
 from streamweave_lab.graph.source import AsyncSource, Source
@@ -220,6 +221,7 @@ def _open(core: Opened, runner: NodeRunner) -> None:
         core.opening = runner.node.name
         runner.node.opened()
         runner.open = True
+        runner.initials = initials_of(runner)
 
 
 def _configure(core: Opened, runner: NodeRunner, config: Any) -> None:

@@ -122,7 +122,7 @@ _END_EVENTS = {"run.stopped", "run.drained", "run.drain_timed_out"}
 """Events that say how a run has ended."""
 _MAX_PER_NODE = {"checkpoint.committed": 1, "node.item_refused": 10, "node.item_skipped": 10}
 """How many of these frequent events are kept for each node. More would push out others, and the Status counts them."""
-_ONCE_PER_MESSAGE = LOSS_WARNINGS | {"node.state_lost", "run.changed"}
+_ONCE_PER_MESSAGE = LOSS_WARNINGS | {"node.state_lost", "node.edit_ignored", "run.changed", "run.earlier_losses"}
 """Events that every shard adds with the same message. Only the first is kept."""
 _SECONDS_BETWEEN_REFUSALS = 1.0
 _MAX_QUOTED_CHARACTERS = 200

@@ -22,7 +22,7 @@ from streamweave_lab.engine.execution_parts import Draining, Reloads
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.diagnosis import Diagnosis, Estimates, diagnose
 from streamweave_lab.engine.readings.read_in_flight import workloads
-from streamweave_lab.engine.readings.read_losses import read_losses
+from streamweave_lab.engine.readings.read_losses import read_earlier_losses, read_losses
 from streamweave_lab.engine.readings.read_nodes import NodeReader, declared_counts, declared_traits, read_edges
 from streamweave_lab.engine.readings.read_splits import read_splits
 from streamweave_lab.engine.readings.readiness import why_not_ready
@@ -125,10 +125,11 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> _FirstStep:
         previous_run=None if run.recording is None else run.recording.previous,
         tunable=tunable_status(run.graph, run.config, run.reloads),
         with_old_code=nodes_with_old_code(run.lifecycle),
+        earlier_losses=read_earlier_losses(core),
     )
     summary = Summary(
         status,
-        losses=read_losses(core),
+        losses=(*read_losses(core), *status.earlier_losses),
         splits=estimates.splits,
         columns_notes=core.columns.notes(),
         servers=run.outside.servers(run),

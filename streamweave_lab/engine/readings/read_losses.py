@@ -16,14 +16,14 @@ from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.events.event_log import is_process_observed, warn
 from streamweave_lab.showing import printable
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.status.losses import Loss, advice_of, losses_of_node, warns_of_data, with_advice
+from streamweave_lab.status.losses import Loss, advice_of, losses_of_node, summed, warns_of_data, with_advice
 
 RUNS_WITH_CONSOLES: WeakSet[object] = WeakSet()
 """The runs that a console has shown. The console adds them."""
 
 
 def read_losses(core: Core) -> tuple[Loss, ...]:
-    """Return `Status.losses` without making a Status. Any thread may call this."""
+    """Return `Status.own_losses` without making a Status. Any thread may call this."""
     losses: list[Loss] = []
     for name in core.graph.nodes:
         runner = core.by_name[name]
@@ -33,6 +33,16 @@ def read_losses(core: Core) -> tuple[Loss, ...]:
     if core.halted:  # an edge drops items only when the run ends
         losses += [Loss(channel.name, "end", channel.dropped) for channel in core.channels if channel.dropped]
     return tuple(losses)
+
+
+def read_earlier_losses(core: Core) -> tuple[Loss, ...]:
+    """Return `Status.earlier_losses`. Any thread may call this."""
+    return summed(loss for name in core.graph.nodes for loss in core.by_name[name].earlier_losses)
+
+
+def read_all_losses(core: Core) -> tuple[Loss, ...]:
+    """Return `Status.losses`. Any thread may call this."""
+    return summed((*read_losses(core), *read_earlier_losses(core)))
 
 
 def has_no_viewer(run: object) -> bool:
@@ -59,7 +69,8 @@ def warn_of_losses(run_name: str, losses: Sequence[Loss], *, own_frames: int = 1
 
     The warning names the user's line. `own_frames` is how many frames of this package lie between that line and here.
     """
-    if advice_of(loss for loss in losses if loss.cause != "left"):  # the event data.items_left warns of those
+    # The event data.items_left has warned of the items that this run has left.
+    if advice_of(loss for loss in losses if loss.cause != "left" or loss.is_earlier):
         with suppress(RuntimeWarning):  # where warnings are errors, the program still gets its finished run
             text = printable(f"run {run_name!r}: {with_advice(losses)}")
             warnings.warn(text, RuntimeWarning, stacklevel=2 + own_frames)

@@ -24,8 +24,9 @@ class Summary(NamedTuple):
     """
 
     status: Status
-    """If it was read straight from a run, its `nodes`, `edges` and `losses` are empty, and its `lag` is None."""
+    """If it was read straight from a run, its `nodes`, `edges` and `own_losses` are empty, and its `lag` is None."""
     losses: tuple[Loss, ...]
+    """The run's own and the earlier ones, which are not added up, because each has its own advice."""
     splits: Mapping[str, SplitsStatus]
     """The files or partitions that a source reads."""
     columns_notes: Mapping[str, str]
@@ -43,7 +44,7 @@ def summary_of(status: Status) -> Summary:
     """Return the summary of a whole Status."""
     return Summary(
         status,
-        losses=status.losses,
+        losses=(*status.own_losses, *status.earlier_losses),
         splits=splits_of(status),
         columns_notes={node.name: node.columns_note for node in status.nodes if node.columns_note},
         servers={node.name: node.server for node in status.nodes if node.server},

@@ -22,7 +22,7 @@ OLD_RESULTS = "earlier results are from the old code"
 _MAX_NAMES = 8
 
 # The warnings that are printed under the cell, in addition to all whose names begin with "data.".
-_PRINTED_FOR_ANY_RUN = frozenset(("node.state_lost", "node.value_shared", "source.used_before"))
+_PRINTED_FOR_ANY_RUN = frozenset(("node.state_lost", "node.value_shared", "node.edit_ignored", "source.used_before"))
 _PRINTED_FOR_A_LIVE_RUN = frozenset(
     (
         "config.differs",

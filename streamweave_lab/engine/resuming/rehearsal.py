@@ -20,9 +20,11 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots import made_with
 from streamweave_lab.engine.core.snapshots.capture import migrated
+from streamweave_lab.engine.core.snapshots.initials import declared_initials, edited_initials, ignored_edit_text
+from streamweave_lab.engine.resuming.changed_nodes import compare_nodes
 from streamweave_lab.engine.resuming.going_back import Effect, plan_way_back
 from streamweave_lab.engine.resuming.restore_trial import opened_copy, writes_outside
-from streamweave_lab.engine.resuming.resume import changed_nodes, fitting_snapshots
+from streamweave_lab.engine.resuming.resume import fitting_snapshots
 from streamweave_lab.engine.resuming.shadow import Shadow, run_shadow
 from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.errors import StateError, user_failure
@@ -71,16 +73,17 @@ def rehearse_in_place(
 def _rehearse_nodes(
     graph: Graph, state: WholeState, items: int, config: Config | None, *, allow_changed: bool
 ) -> Rehearsal:
-    changes = [f"nodes {change}" for change in changed_nodes(state.first, graph)]  # `first` is its only checkpoint
+    nodes = compare_nodes(state, graph)
+    changes = [f"nodes {change}" for change in nodes.described]
     try:
         # Changes are allowed here even if they would stop a start, so that the report has the outcome of each node.
         snapshots = fitting_snapshots(state, graph, allow_changed=True)
     except StateError as error:
         return Rehearsal(ready=False, outcomes={}, problems=(*changes, str(error)))
     # A snapshot also names the arguments that its state was made with, such as the key function.
-    changes += [str(change) for change in made_with.changes(graph, snapshots)]
-    report = rehearse_snapshots(graph, snapshots.items(), config, notes=changes)
-    if changes and not allow_changed:
+    arguments = [str(change) for change in made_with.changes(graph, snapshots)]
+    report = rehearse_snapshots(graph, snapshots.items(), config, notes=[*changes, *arguments])
+    if (nodes.needs_option or arguments) and not allow_changed:
         return replace(report, ready=False)
     if report.ready and items > 0:
         return with_shadow_run(report, graph, snapshots, items, config)
@@ -100,6 +103,8 @@ def rehearse_snapshots(
         outcome, problem = _try_round_trip(graph[name], snapshot, config)
         outcomes[name] = max(outcome, outcomes.get(name, outcome), key=_BEST_TO_WORST.index)
         problems += [str(change) for change in made_with.changes(graph, {name: snapshot})]
+        edited = edited_initials(graph[name], declared_initials(graph[name]), snapshot.marks)
+        problems += [ignored_edit_text(graph[name], each) for each in edited]
         if problem:
             prefix = f"{name}: "
             problems.append(prefix + problem.removeprefix(prefix))  # it may begin with the name already

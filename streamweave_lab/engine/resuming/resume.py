@@ -12,7 +12,7 @@ sentence for each newer checkpoint that was skipped because it is damaged.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from math import inf
@@ -28,6 +28,7 @@ from streamweave_lab.engine.core.snapshots.made_with import check_made_with
 from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.resuming.changed_config import config_differs
+from streamweave_lab.engine.resuming.changed_nodes import bequeathed, compare_nodes, describe_node_changes
 from streamweave_lab.engine.resuming.going_back import check_not_given_up, plan_way_back, restored_savepoint_name
 from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.errors import StateError
@@ -63,7 +64,7 @@ class CheckpointOptions:
     """Seconds between two checkpoints; None for the default, and inf for no regular checkpoints."""
     resume: ResumeChoice = False
     allow_changed: bool = False
-    """Whether the graph may have other nodes, or other functions, than the run that saved the state."""
+    """Whether the graph may have other nodes with state, or other functions, than the run that saved the state."""
     at_end: str = "close"
     """What to do with open windows when the sources have ended: "close" them, or "suspend" the run."""
     record: bool | int | str = True
@@ -241,13 +242,12 @@ def fitting_snapshots(state: WholeState, graph: Graph, *, allow_changed: bool) -
     """
     check_same_graph(state, graph.name)
     checkpoint = state.first
-    changes = changed_nodes(checkpoint, graph)
-    if changes and not allow_changed:
-        raise misfit_error(f"{state.label} of {graph.name!r}", changes)
+    changes = compare_nodes(state, graph)
+    changes.check(f"{state.label} of {graph.name!r}", allow_changed=allow_changed)
     names = [name for name in checkpoint.nodes if name in graph.nodes]
     snapshots = {name: decoded_snapshot(checkpoint, name, graph[name]) for name in names}
     check_made_with(graph, snapshots, allow_changed=allow_changed)  # compares the arguments of the nodes
-    return snapshots
+    return bequeathed(changes.losses, snapshots, graph)
 
 
 def check_same_graph(state: WholeState, graph: str) -> None:
@@ -259,26 +259,6 @@ def check_same_graph(state: WholeState, graph: str) -> None:
 def changed_nodes(checkpoint: Checkpoint, graph: Graph) -> list[str]:
     """Describe how the nodes of `graph` differ from those of the checkpoint."""
     return describe_node_changes(checkpoint.nodes, graph)
-
-
-def describe_node_changes(saved_nodes: Collection[str], graph: Graph) -> list[str]:
-    """Describe how the nodes of `graph` differ from the saved ones, as in ["new: a, b", "gone: c"]."""
-    added = [name for name in graph.nodes if name not in saved_nodes]
-    removed = [name for name in saved_nodes if name not in graph.nodes]
-    changes = []
-    if added:
-        changes.append(f"new: {', '.join(added)}")
-    if removed:
-        changes.append(f"gone: {', '.join(removed)}")
-    return changes
-
-
-def misfit_error(subject: str, changes: Iterable[str]) -> StateError:
-    """Return the error for a state, called `subject`, that has other nodes than the graph."""
-    return StateError(
-        f"{subject} does not fit the graph: {'; '.join(changes)}; "
-        f"pass allow_changed=True to start new nodes without state and drop the state of removed ones"
-    )
 
 
 def _describe_kind_change(node: Node, snapshot: NodeSnapshot) -> str:

@@ -47,6 +47,11 @@ class Head:
     """By sink: the lengths of its files. Only savepoints of earlier releases have these."""
     taken_at: float = field(default_factory=SYSTEM_CLOCK.wall)
 
+    @property
+    def nodes(self) -> list[str]:
+        """The names of the nodes that ran."""
+        return [name for name, shards in self.layout.items() if shards]
+
     def as_checkpoint(self, graph: str) -> Checkpoint:
         """Wrap the head in a checkpoint, because that is the form that stores keep and verify."""
         blocks = [tuple(block) for block in self.blocks]

@@ -13,8 +13,10 @@ from typing import TYPE_CHECKING
 from streamweave_lab.engine.core.snapshots.capture import UNSAVED
 from streamweave_lab.engine.core.snapshots.code_marks import nodes_with_new_code
 from streamweave_lab.engine.core.snapshots.own_state import as_attributes, left_by_earlier_runs
+from streamweave_lab.engine.readings.read_losses import read_earlier_losses
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell, what_changed, what_is_new
 from streamweave_lab.engine.starting.begin_sinks import loss_warnings
+from streamweave_lab.status.losses import losses_text
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
@@ -33,6 +35,8 @@ def announce_resume(run: Execution, resume: Resume) -> None:
             runner.was_cut_short = True  # so that a node warns if it continues a window that was sent already
     _announce_effects_on_items(run, resume)
     _warn_of_lost_state(run, resume)
+    if losses := read_earlier_losses(run.core):  # no warning, because alerts would take them for new ones
+        run.events.add("run.earlier_losses", f"the results that it continues are incomplete: {losses_text(losses)}")
     _announce_changes(run, resume)
 
 
@@ -81,5 +85,5 @@ def _announce_changes(run: Execution, resume: Resume) -> None:
     is_new = new_code or resume.gone or run.graph.nodes.keys() - resume.kept.keys()
     line = resume.changed or what_changed(run.graph, resume.kept, resume.gone)
     run.events.add("run.changed", line, code="new_code" if is_new else "same_code")
-    if new_code and not resume.changed:  # earlier results are from the old code, and the notebook has not said so yet
+    if is_new and not resume.changed:  # earlier results are from the old code, and the notebook has not said so yet
         say_under_the_cell(run.name, line)

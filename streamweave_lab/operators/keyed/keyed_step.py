@@ -39,6 +39,7 @@ from streamweave_lab.graph.port import I_contra, O_co, Out
 from streamweave_lab.operators.clocked.timers import TICK
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
+from streamweave_lab.operators.keyed.per_key import initials_in
 from streamweave_lab.operators.keyed.step_state import KeyedStepState
 from streamweave_lab.operators.values.exact_time import last_instant
 from streamweave_lab.operators.values.sent_copies import SentCopies
@@ -140,6 +141,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     def __streamweave_facts__(self) -> Facts:
         return Facts(
             lineage="key",
+            initials=lambda: initials_in(type(self)),
             waits_for="frontier",
             counters={"out_of_order": lambda: self._out_of_order},
             traits=("has timers",) if users_hook(self, ("on_timer",)) else (),

@@ -106,3 +106,9 @@ def per_key_names(cls: type) -> list[str]:
         # `as_defined` is `vars(base)` as the class body wrote it.
         names += [name for name, value in as_defined(base).items() if isinstance(value, PerKey)]
     return list(dict.fromkeys(names))
+
+
+def initials_in(cls: type) -> dict[str, object]:
+    """Return the first value of each PerKey of a class, by its name."""
+    members = {name: value for base in reversed(cls.__mro__) for name, value in as_defined(base).items()}
+    return {name: value._initial for name, value in members.items() if isinstance(value, PerKey)}

@@ -52,7 +52,12 @@ def lateness_in(status: Status, name: str | None = None) -> Lateness:
         where = f"in {status.graph!r}" if name is None else f"at {name!r}"
         raise ValueError(f"no item can be late {where}; ask about a window or a join that goes by event time")
     answers = [_advice(node.name, node.lateness) for node in candidates if node.lateness is not None]
-    return max(answers, key=lambda each: (each.late > 0, each.delay, each.late))
+    answer = max(answers, key=lambda each: (each.late > 0, each.delay, each.late))
+    places = {node.name for node in candidates}
+    earlier = [each for each in status.earlier_losses if each.place in places and each.cause in ("late", "partly_late")]
+    if earlier:  # nothing is known of how late they were
+        return replace(answer, sentence=f"{answer.sentence}; not counted here: {', '.join(map(str, earlier))}")
+    return answer
 
 
 def all_lateness(status: Status) -> Iterator[Lateness]:

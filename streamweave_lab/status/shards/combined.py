@@ -39,7 +39,7 @@ from streamweave_lab.status.ending import how_ended
 from streamweave_lab.status.full_slots import longest_of
 from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.lateness.figures import merged_figures
-from streamweave_lab.status.losses import LOSS_WARNINGS
+from streamweave_lab.status.losses import LOSS_WARNINGS, summed
 from streamweave_lab.status.outside import Delivery, ServerStatus
 from streamweave_lab.status.progress import progress_of
 from streamweave_lab.status.shards.refusals import continued_refusals, merged
@@ -164,6 +164,7 @@ def combine(
         awaited=max((status.awaited for status in statuses if status.awaited), key=_seconds_ahead, default=None),
         pause=next((status.pause for status in statuses if status.pause), None),
         tunable={name: tunable[name] for name in graph.nodes if name in tunable},
+        earlier_losses=summed(loss for status in statuses for loss in status.earlier_losses),
         **diagnosis_of(nodes, edges, statuses, loads),
     )
     return sums.model_copy(update={"ready": sums.ready and state == "running", "progress": progress_of(sums)})

@@ -62,10 +62,10 @@ def remembering(version=1, fails_in=None):
 def test_state_moves_from_one_loop_to_shards_to_more_shards_and_back_while_the_graph_changes(site):
     site.shift(shards=0)
     assert "moved from one loop to 2 shards" in said(site.shift(shards=2), "run.started")[0]
-    with pytest.raises(StateError, match=r"new: all; pass allow_changed=True"):
-        site.start(site.graph(everything()))
-    assert "nodes new: all" in said(site.shift(site.graph(everything()), 3, allow_changed=True), "run.started")[0]
-    assert "3 shards to one loop; nodes gone: all" in said(site.shift(shards=0, allow_changed=True), "run.started")[0]
+    with pytest.raises(StateError, match=r"new: remembering; pass allow_changed=True"):
+        site.start(site.graph(remembering()))
+    assert "nodes new: all" in said(site.shift(site.graph(everything()), 3), "run.started")[0]
+    assert "3 shards to one loop; nodes gone: all" in said(site.shift(shards=0), "run.started")[0]
     assert site.rows() == site.expected()
 
 

@@ -150,6 +150,11 @@ class RunnerBase:
         self.node = node
         self.kind = node.kind
         self.facts = facts_of(node)
+        self.earlier_losses: tuple[Loss, ...] = ()
+        """The losses that came with its snapshot, and that are not in its counters."""
+        self.has_saved_state = False
+        self.initials: dict[str, list[Any]] = {}
+        """Descriptions of the first values with which its state began."""
         self.own_state = OwnState(node, core.graph[node.name])
         self.config: Config | None = None
         self.tuning: Arguments = {}
@@ -272,6 +277,11 @@ class RunnerBase:
             if channel.waiting:
                 held += channel.left - channel.queued
         return held
+
+    @property
+    def has_had_items(self) -> bool:
+        """Whether its state may have come of items, in this run or an earlier one."""
+        return self.has_saved_state or any(self.items_in.values()) or any(self.items_out.values())
 
     @property
     def accepted(self) -> int:

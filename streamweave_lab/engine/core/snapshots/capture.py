@@ -23,8 +23,10 @@ from streamweave_lab.engine.core.failures.reopening import restarts_from_snapsho
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
+from streamweave_lab.engine.core.snapshots.carried import loss_marks, saved_losses
 from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
 from streamweave_lab.engine.core.snapshots.code_marks import CODE, code_at_the_start
+from streamweave_lab.engine.core.snapshots.initials import initial_marks, report_ignored_edits
 from streamweave_lab.engine.core.snapshots.kept_counts import continue_counts, counts_of
 from streamweave_lab.engine.core.snapshots.made_with import marks_of
 from streamweave_lab.engine.core.snapshots.older_classes import fitted_to_the_items, warn_of_mixed_classes
@@ -80,6 +82,8 @@ def with_marks(runner: NodeRunner, copied: Any, *, is_final: bool = False) -> No
         CODE: code_at_the_start(runner.core)[node.name],
         **marks_of(node),  # the arguments that give its state a meaning
         **active_until_mark(runner),  # until when it has run, if it has deadlines that wait for items
+        **loss_marks(runner, copied),  # what its results lack, and what would be lost with it
+        **initial_marks(runner),  # the first values with which its state began
     }
     if unsaved := runner.own_state.unsaved(is_thorough=is_final or runner.finished):
         marks[UNSAVED] = unsaved
@@ -122,11 +126,14 @@ def restore(core: Restorable, runner: NodeRunner, kept: NodeSnapshot) -> None:
         saved_state = fitted_to_the_items(runner, migrated(node, kept))
         # The node may change what it gets, and a restart needs the original.
         restore_logic(node, copy_state(saved_state) if _may_go_back(runner) else saved_state, kept)
+        runner.has_saved_state = True
+        report_ignored_edits(runner, kept.marks)
     # If the node fails before the next checkpoint, it restarts from here.
     core.newest_snapshots[node.name] = replace(kept, version=node.state_version, state=saved_state)
     marks = kept.marks
     if runner.core.graph.continues_counts and "counts" in marks:
         continue_counts(runner, marks["counts"])
+    runner.earlier_losses = saved_losses(node.name, marks, counts_go_on=runner.core.graph.continues_counts)
     runner.is_complete = "ended_in" in marks and marks["ended_in"] == runner.core.graph.cluster_run
     runner.finished_earlier = marks.get(FINISHED, False) and not runner.finishes_in_each_run
     runner.accepted_at_snapshot = runner.accepted

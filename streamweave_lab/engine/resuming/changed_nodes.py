@@ -1,0 +1,90 @@
+"""Compare the nodes of a graph with those of a saved state: whether a resume needs `allow_changed`, and what it loses.
+
+The option protects from a part that looks like the whole. So it is needed for a new node to which the earlier items
+would have mattered, and for a removed node whose state is discarded. A new node is judged by its facts, and a removed
+one by its snapshots. This holds for one event loop and for workers, on which a node has a snapshot for each shard.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.core.snapshots.capture import UNREAD, UNSAVED
+from streamweave_lab.engine.core.snapshots.carried import HELD, KEEPS, remembers, saved_losses, with_losses
+from streamweave_lab.engine.resuming.stored_state import WholeState
+from streamweave_lab.errors import StateError
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.state.store import EncodedState
+from streamweave_lab.status.losses import Loss
+
+
+class NodeChanges(NamedTuple):
+    """How the nodes of a graph differ from those of a state."""
+
+    described: list[str]
+    needs_option: bool
+    losses: list[Loss]
+    """What the removed nodes had lost, and what is discarded with them."""
+
+    def check(self, subject: str, *, allow_changed: bool) -> None:
+        """Raise StateError if the changes need the option and lack it. `subject` is what the state is called."""
+        if self.needs_option and not allow_changed:
+            raise StateError(
+                f"{subject} does not fit the graph: {'; '.join(self.described)}; "
+                f"pass allow_changed=True to start new nodes without state and drop the state of removed ones"
+            )
+
+
+def compare_nodes(state: WholeState, graph: Graph) -> NodeChanges:
+    """Return how the nodes of `graph` differ from those of `state`."""
+    saved = state.head.nodes
+    needs_option = any(remembers(graph[name]) for name in graph.nodes.keys() - saved - _behind_side_ports(graph))
+    losses: list[Loss] = []
+    for name in (name for name in saved if name not in graph.nodes):
+        for whole in (_readable(part.nodes[name]) for part in state.parts.values() if name in part.nodes):
+            marks = whole["marks"]
+            batches = (entry[0] for entries in marks.get(UNREAD, {}).values() for entry in entries if len(entry) > 1)
+            held = marks.get(HELD, 0) + sum(map(len, batches))
+            losses += saved_losses(name, marks)
+            if held or marks.get(KEEPS) == "results":
+                losses.append(Loss(name, "discarded", held))
+            has_state = whole["state"] is not None and marks.get(KEEPS) != "nothing"
+            is_source = whole["position"] is not None
+            needs_option |= bool(held) or has_state or is_source or UNSAVED in marks
+    return NodeChanges(describe_node_changes(saved, graph), needs_option, losses)
+
+
+def describe_node_changes(saved_nodes: Collection[str], graph: Graph) -> list[str]:
+    """Describe how the nodes of `graph` differ from the saved ones, as in ["new: a, b", "gone: c"]."""
+    added = [name for name in graph.nodes if name not in saved_nodes]
+    removed = [name for name in saved_nodes if name not in graph.nodes]
+    return [f"{title}: {', '.join(names)}" for title, names in (("new", added), ("gone", removed)) if names]
+
+
+def bequeathed(losses: Iterable[Loss], snapshots: Mapping[str, NodeSnapshot], graph: Graph) -> dict[str, NodeSnapshot]:
+    """Return `snapshots`, of which the first in the graph also carries these losses of removed nodes."""
+    heir = next((name for name in graph.nodes if name in snapshots), None)
+    if heir is None:  # no results continue
+        return dict(snapshots)
+    return {**snapshots, heir: replace(snapshots[heir], marks=with_losses(snapshots[heir].marks, losses))}
+
+
+def _behind_side_ports(graph: Graph) -> set[str]:
+    """Return the nodes that get only refused or late items. Those that they have missed are among the losses."""
+    behind: set[str] = set()
+    for name in graph.nodes:  # senders come first
+        ports = [edge.source for edge in graph.edges if edge.target.node.name == name]
+        if ports and all(port.name in ("error", "late") or port.node.name in behind for port in ports):
+            behind.add(name)
+    return behind
+
+
+def _readable(stored: EncodedState) -> Any:
+    """Return the stored snapshot of a removed node, or a stand-in that counts as discarded results."""
+    try:
+        return stored.value()
+    except StateError:  # it is pickled, or its classes are gone too
+        return {"state": stored, "marks": {KEEPS: "results"}, "position": None}
