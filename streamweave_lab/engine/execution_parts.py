@@ -47,6 +47,8 @@ class Resume:
     """The nodes that have saved state and are no longer in the graph."""
     changed: str = ""
     """The line that says how the graph has changed, if it was printed in the notebook already; "" otherwise."""
+    why_back: str = ""
+    """Why the run does not continue at the item on which the earlier one has failed, as a clause; "" otherwise."""
     way_back: WayBack | None = None
     """Set if the run goes back to a savepoint, which is a named checkpoint."""
     effects: tuple[Effect, ...] = ()

@@ -147,7 +147,7 @@ def test_a_run_that_has_failed_is_drained_at_once_and_not_called_complete() -> N
         with pytest.raises(RunFailedError):
             await run.done()
         report = await run.drain()
-        assert (report.complete, report.seconds, report.dropped) == (False, 0.0, {"inverse": 1})
+        assert (report.complete, report.seconds, report.dropped) == (False, 0.0, {})  # the item is kept
 
     run_virtual(main())
 

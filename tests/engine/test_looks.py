@@ -46,9 +46,11 @@ def test_a_run_has_not_ended_for_another_thread_before_its_account_and_its_event
         (meanwhile,), after = seen, run.status()
         assert (meanwhile.state, meanwhile.ready, meanwhile.ended_at) == ("running", True, None)
         assert {node.state for node in meanwhile.nodes} <= {"busy", "idle", "blocked"}
-        assert [event.event for event in after.events] == ["run.failed", "node.failed", "run.started"]
+        assert [event.event for event in after.events] == ["run.failed", "node.failed", "run.kept", "run.started"]
         ended = ("failed", after.ended_at)
-        assert told == [("node.failed", *ended), ("run.failed", *ended)], "who hears of it finds it so"
+        assert told == [("run.kept", *ended), ("node.failed", *ended), ("run.failed", *ended)], (
+            "who hears of it finds it so"
+        )
 
     run_virtual(main())
 

@@ -138,6 +138,8 @@ class Headless:
                     at_end=self.at_end,
                     record=self.record,
                 )
+            if self.store is None:  # the process ends with the run, so what that kept in memory would be lost
+                run.execution.keeps_work = None
             # This order matters at the end: systemd is notified before the probes stop answering, and signals are
             # handled until last, so that a second Ctrl-C after a quick drain does not cut off the clients.
             with handle_signals(run, self.drain_timeout, say, self.verify, self.on_term):

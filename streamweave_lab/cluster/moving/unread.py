@@ -20,12 +20,12 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.cluster.exchange.blocks import Block, carried_by
 from streamweave_lab.cluster.moving.marks import edge_of_channel
-from streamweave_lab.cluster.moving.next_edges import next_edges, node_of, ports_of
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.saved import SavedRun
 from streamweave_lab.cluster.plan.keys import shard_finder
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.snapshots.unread import UNREAD
+from streamweave_lab.engine.core.snapshots.unread import OWN_INPUT, UNREAD, from_entry
+from streamweave_lab.engine.resuming.next_edges import next_edges, node_of, ports_of
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.graph import Graph
@@ -121,6 +121,11 @@ def _saved_edges(saved: SavedRun) -> list[str]:
     edges = [entry for entry in saved.layout or () if " -> " in entry]  # the layout also names nodes
     for by_node in saved.snapshots.values():
         for snapshot in by_node.values():
+            if OWN_INPUT in snapshot.marks.get(UNREAD, ()):
+                raise StateError(
+                    "the run has failed at the event time of an item, which its source has kept; correct that, and "
+                    "resume once on one event loop before you move the run to workers"
+                )
             channels = [*snapshot.marks["inputs"], *snapshot.marks.get(UNREAD, ())]
             edges += map(edge_of_channel, channels)
     return list(dict.fromkeys(edges))
@@ -141,8 +146,9 @@ def _unread_items(saved: SavedRun, edge: str) -> Iterator[_Item]:
             if edge_of_channel(channel) != edge:
                 continue
             for entry in entries:
-                if is_batch_entry(entry):
-                    yield from _items_of_batch(Batch(*entry), repeat(watermark_by_shard.get(shard, -inf)), shard)
+                if isinstance(batch := from_entry(entry), Batch):
+                    before = repeat(watermark_by_shard.get(shard, -inf))
+                    yield from _items_of_batch(batch, map(max, before, entry[2]) if entry[2:] else before, shard)
                 else:
                     watermark_by_shard[shard] = entry[0]
 

@@ -24,9 +24,9 @@ def leftovers(
     return [(runner, *_left_in(runner, final.get(runner.node.name), unkept=unkept)) for runner in runners]
 
 
-def not_kept(runners: Iterable[NodeRunner], kept: Mapping[str, NodeSnapshot]) -> list[tuple[NodeRunner, str, int]]:
-    """Do the same for a failed run that has `kept` its state. Only what a node holds without a snapshot is lost."""
-    return [(each, "left", _held_by(each) if kept[each.node.name].state is None else 0) for each in runners]
+def not_kept(runners: Iterable[NodeRunner], kept: Mapping[str, NodeSnapshot]) -> list[tuple[NodeRunner, int]]:
+    """Return each node of a failed run that has `kept` its state, with the items that it holds without a snapshot."""
+    return [(each, held_by(each) if kept[each.node.name].state is None else 0) for each in runners]
 
 
 def _left_in(runner: NodeRunner, final: NodeSnapshot | None, *, unkept: bool) -> tuple[str, int]:

@@ -424,16 +424,18 @@ class Core(BarrierTracker):
             channel.account_blocked(now, is_sender_blocked=False)
         if kept is None:
             self.drop_left(unkept=unkept)
-        for runner, cause, left in () if kept is None else not_kept(self.runners, kept):
-            runner.drop(cause, left)
-        for runner in self.runners:
+            return
+        for runner, lost in not_kept(self.runners, kept):
+            runner.drop("left", lost)
             runner.close()
 
     def drop_left(self, *, unkept: bool) -> None:
-        """Count the items that are left in a halted run as dropped, and empty its edges."""
+        """Close the nodes of a halted run, count the items that are left as dropped, and empty the edges."""
         for runner, cause, left in leftovers(self.runners, self.final_snapshots, unkept=unkept):
-            runner.drop(cause, left)
+            if left:
+                runner.drop(cause, left)
             runner.stopper.given_back = []
+            runner.close()
         for channel in self.channels:
             if channel.queue or channel.waiting:
                 channel.drop_all()

@@ -46,15 +46,15 @@ def explain_failure(run: Execution, node: str, item: Any, error: BaseException, 
 
 
 def add_failure_events(run: Execution, node: str, item: Any, error: BaseException) -> None:
-    """Add the events run.kept if a resume is possible at all, node.failed if a node is to blame, and run.failed."""
+    """Add the events run.kept and node.failed if a node is to blame, and then run.failed."""
     assert run.failure is not None  # noqa: S101 - it is why the run has ended
     code = problem_code(error)
-    if run.kept is not None:
-        run.events.add("run.kept", run.kept.message, code=run.kept.code)
     if not node:
         message = str(error) if isinstance(error, StreamweaveError) else run.error_shown(error)
         run.add_end_event("run.failed", message, "error", quotes=message, code=code)
         return
+    if run.kept is not None:
+        run.events.add("run.kept", run.kept.message, code=run.kept.code)
     if item is not NO_ITEM and node in run.core.by_name:
         kind = kind_of_error(error, run.core.by_name[node].error_kinds)
         run.events.examples.add_fatal(kind, Failure(node, item, error))  # keeps the item as an example of this error

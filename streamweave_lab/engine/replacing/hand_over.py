@@ -90,8 +90,7 @@ class HandOver(Replacing):
         has_failed = self._cut is None or self._cut.reason != "suspend" or self._goes_back
         if self._printed_line and not has_failed:
             return replace(resume, changed=self._printed_line)
-        line = resume.with_settings(what_changed(self.graph, resume.kept, resume.gone))
-        return replace(resume, changed=f"goes back, because {self._goes_back}; {line}" if self._goes_back else line)
+        return replace(resume, changed=what_changed(self.graph, replace(resume, why_back=self._goes_back)))
 
     def after_begin(self, run: LocalRun) -> None:
         """Say where `run` has begun, and let the views of the earlier run follow it."""
@@ -136,7 +135,7 @@ class HandOver(Replacing):
     def _describe_changes(self, trial: Resume, positions: Mapping[str, int]) -> str:
         """Return the line for the cell, with the `positions` at which the sources have really stopped."""
         kept = {name: replace(each, position=positions.get(name)) for name, each in trial.kept.items()}
-        return trial.with_settings(what_changed(self.graph, kept, trial.gone))
+        return what_changed(self.graph, replace(trial, kept=kept))
 
     # --- Ending the earlier run ---
 
@@ -183,9 +182,9 @@ class HandOver(Replacing):
         if earlier is not None and cut is None:
             if earlier.harm and not self.checkpointing.allow_changed:
                 raise StateError(f"run {self.graph.name!r} cannot continue where it has failed: {earlier.refusal}")
-            cut, self._goes_back = earlier.cut, f"the earlier run could not keep its state, and {earlier.repeats}"
+            cut, self._goes_back = earlier.cut, f"the earlier run could not keep its state; that {earlier.repeats}"
         elif cut and earlier and not earlier.harm and (why := correction_before_failure(self.graph, cut.snapshots)):
-            cut, self._goes_back = earlier.cut, f"{why}, and {earlier.repeats}"
+            cut, self._goes_back = earlier.cut, f"{why}; that {earlier.repeats}"
         self._cut = cut
         return None if cut is None else self._resume_from(cut)
 

@@ -140,6 +140,8 @@ def resume_from_memory(cut: Cut, graph: Graph, config: Config | None, *, allow_c
     checkpoint = cut.as_checkpoint(nodes)
     resume = resume_from(checkpoint, graph, allow_changed=allow_changed, label=EARLIER)
     kept = {name: each for name, each in resume.kept.items() if not _writes_elsewhere(graph[name], each)}
+    # A sink that begins anew still gets the items that wait for it.
+    kept = {name: replace(each, state=None) for name, each in resume.kept.items() if UNREAD in each.marks} | kept
     carried = carry(checkpoint, graph, config)
     differs = config_differs(checkpoint, graph, carried.config, label=EARLIER, made="started")
     return replace(resume, kept=kept, differs=differs, carried=carried)

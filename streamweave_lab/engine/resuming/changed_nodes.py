@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.snapshots.capture import UNREAD, UNSAVED
+from streamweave_lab.engine.core.snapshots.capture import UNSAVED
 from streamweave_lab.engine.core.snapshots.carried import HELD, KEEPS, remembers, saved_losses, with_losses
 from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.errors import StateError
@@ -28,6 +28,8 @@ class NodeChanges(NamedTuple):
     needs_option: bool
     losses: list[Loss]
     """What the removed nodes had lost, and what is discarded with them."""
+    removed: dict[str, dict[str, Any]]
+    """The marks of each removed node, which have the items that wait for it."""
 
     def check(self, subject: str, *, allow_changed: bool) -> None:
         """Raise StateError if the changes need the option and lack it. `subject` is what the state is called."""
@@ -43,18 +45,19 @@ def compare_nodes(state: WholeState, graph: Graph) -> NodeChanges:
     saved = state.head.nodes
     needs_option = any(remembers(graph[name]) for name in graph.nodes.keys() - saved - _behind_side_ports(graph))
     losses: list[Loss] = []
+    removed = {}
     for name in (name for name in saved if name not in graph.nodes):
         for whole in (_readable(part.nodes[name]) for part in state.parts.values() if name in part.nodes):
             marks = whole["marks"]
-            batches = (entry[0] for entries in marks.get(UNREAD, {}).values() for entry in entries if len(entry) > 1)
-            held = marks.get(HELD, 0) + sum(map(len, batches))
+            removed[name] = marks
+            held = marks.get(HELD, 0)
             losses += saved_losses(name, marks)
             if held or marks.get(KEEPS) == "results":
                 losses.append(Loss(name, "discarded", held))
             has_state = whole["state"] is not None and marks.get(KEEPS) != "nothing"
             is_source = whole["position"] is not None
             needs_option |= bool(held) or has_state or is_source or UNSAVED in marks
-    return NodeChanges(describe_node_changes(saved, graph), needs_option, losses)
+    return NodeChanges(describe_node_changes(saved, graph), needs_option, losses, removed)
 
 
 def describe_node_changes(saved_nodes: Collection[str], graph: Graph) -> list[str]:

@@ -8,14 +8,16 @@ events. In a Jupyter kernel, that line and the most important warnings are also 
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.code_marks import nodes_with_new_code
+from streamweave_lab.engine.core.snapshots.unread import FAILED, waiting_items
 from streamweave_lab.engine.event_loop import in_kernel
+from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
-from streamweave_lab.showing import printable, some_of
+from streamweave_lab.showing import how_many, printable, some_of
 from streamweave_lab.status.document import EventStatus
 
 OLD_RESULTS = "earlier results are from the old code"
@@ -36,8 +38,9 @@ _PRINTED_FOR_A_LIVE_RUN = frozenset(
 )
 
 
-def what_changed(graph: Graph, snapshots: Mapping[str, NodeSnapshot], removed: Iterable[str]) -> str:
-    """Return one line on a resume from `snapshots`: where the sources continue, what is new, whose state is kept."""
+def what_changed(graph: Graph, resume: Resume) -> str:
+    """Return one line on a resume: where it continues, what is new, and which state and settings are kept."""
+    snapshots = resume.kept
     positions = [f"item {each.position:,} of {name}" for name, each in snapshots.items() if each.position is not None]
     new_code = nodes_with_new_code(graph, snapshots)
     with_state = [
@@ -47,15 +50,21 @@ def what_changed(graph: Graph, snapshots: Mapping[str, NodeSnapshot], removed: I
     ]
     names_by_title = {
         "new code": new_code,
-        "new nodes": [name for name in graph.nodes if name not in snapshots],
-        "removed": list(removed),
+        "new nodes": [name for name in graph.nodes if name not in snapshots or "kind" not in snapshots[name].marks],
+        "removed": resume.gone,
         "state kept": with_state,
     }
     parts = [f"continues at {some_of(positions, _MAX_NAMES)}" if positions else "continues"]
+    if failed := [name for name, each in snapshots.items() if FAILED in each.marks]:
+        parts = [f"continues at the item that failed in {failed[0]}"]
+    if waiting := waiting_items(snapshots):
+        parts[0] += f", with {how_many(waiting, 'waiting item')}"
+    if resume.why_back:
+        parts.insert(0, f"goes back, because {resume.why_back}")
     parts += [f"{title}: {some_of(names, _MAX_NAMES)}" for title, names in names_by_title.items() if names]
     if new_code:
         parts.append(OLD_RESULTS)
-    return "; ".join(parts)
+    return resume.with_settings("; ".join(parts))
 
 
 def what_is_new(graph: Graph, snapshots: Mapping[str, NodeSnapshot]) -> str:

@@ -16,7 +16,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from math import inf
-from typing import Any, Protocol
+from operator import attrgetter
+from typing import Any, Protocol, cast
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.checkpoints.commit_calls import needs_commits
@@ -31,10 +32,12 @@ from streamweave_lab.engine.resuming.changed_config import config_differs
 from streamweave_lab.engine.resuming.changed_nodes import bequeathed, compare_nodes, describe_node_changes
 from streamweave_lab.engine.resuming.going_back import check_not_given_up, plan_way_back, restored_savepoint_name
 from streamweave_lab.engine.resuming.stored_state import WholeState
+from streamweave_lab.engine.resuming.waiting_items import correction_before_failure, with_waiting_moved
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.cut_short import cut_short_by_drain
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.source import Source
 from streamweave_lab.showing import show
 from streamweave_lab.state.savepoints import check_name
 from streamweave_lab.state.store import Checkpoint, Store
@@ -153,6 +156,11 @@ def resume_in_place(options: CheckpointOptions, state: WholeState, graph: Graph,
     if store is not None and may_be_older and not allow_changed:
         check_not_given_up(store, graph, checkpoint, state.label)  # a return to a savepoint may have undone its work
     resume = resume_from(checkpoint, graph, allow_changed=allow_changed)
+    if store is not None and wants_newest and (why := correction_before_failure(graph, resume.kept)):
+        before = _checkpoint_before(store, graph, checkpoint)
+        if before is not None:
+            earlier = resume_in_place(replace(options, resume=before.id), WholeState.of_one_loop(before), graph, config)
+            return replace(earlier, why_back=why)
     is_older = bool(state.passed_over) or (not wants_newest and _has_later_commit(store, graph, checkpoint))
     return replace(
         resume,
@@ -169,6 +177,15 @@ def _as_savepoint_if_restored(store: Store, state: WholeState) -> WholeState:
     if not name:
         return state
     return replace(state, label=f"savepoint {name!r}", savepoint=state.first, savepoint_name=name)
+
+
+def _checkpoint_before(store: Store, graph: Graph, failure: Checkpoint) -> Checkpoint | None:
+    """Return the ordinary checkpoint just before that of a failure, if all sources can go back to it."""
+    before = max((info for info in store.list(graph.name) if info.id < failure.id), key=attrgetter("id"), default=None)
+    if before is None or before.problems or before.reason == "failure":
+        return None
+    can_go_back = all(cast("Source[Any]", node)._goes_far_back() for node in graph if not node.inputs)
+    return store.read(graph.name, before.id) if can_go_back else None
 
 
 def _has_later_commit(store: Store | None, graph: Graph, checkpoint: Checkpoint) -> bool:
@@ -247,7 +264,8 @@ def fitting_snapshots(state: WholeState, graph: Graph, *, allow_changed: bool) -
     names = [name for name in checkpoint.nodes if name in graph.nodes]
     snapshots = {name: decoded_snapshot(checkpoint, name, graph[name]) for name in names}
     check_made_with(graph, snapshots, allow_changed=allow_changed)  # compares the arguments of the nodes
-    return bequeathed(changes.losses, snapshots, graph)
+    snapshots, discarded = with_waiting_moved(snapshots, changes.removed, graph, allow_changed=allow_changed)
+    return bequeathed([*changes.losses, *discarded], snapshots, graph)
 
 
 def check_same_graph(state: WholeState, graph: str) -> None:

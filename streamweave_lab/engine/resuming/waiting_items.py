@@ -2,14 +2,83 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
+from dataclasses import replace
+from graphlib import TopologicalSorter
+from math import inf
+from typing import Any
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.code_marks import nodes_with_new_code
-from streamweave_lab.engine.core.snapshots.unread import FAILED
+from streamweave_lab.engine.core.snapshots.unread import FAILED, OWN_INPUT, UNREAD, items_in
+from streamweave_lab.engine.resuming.next_edges import next_edges, node_of, ports_of
+from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.walks import nodes_before
-from streamweave_lab.showing import some_of
+from streamweave_lab.showing import how_many, some_of
+from streamweave_lab.status.losses import Loss
+
+
+def with_waiting_moved(
+    snapshots: Mapping[str, NodeSnapshot],
+    removed: Mapping[str, Mapping[str, Any]],
+    graph: Graph,
+    *,
+    allow_changed: bool,
+) -> tuple[dict[str, NodeSnapshot], list[Loss]]:
+    """Move the items that wait on edges which `graph` lacks to those that have taken their place.
+
+    `removed` has the marks of the saved nodes that it lacks. Return the snapshots, and the items that no edge takes.
+    Raises: StateError if there are such items, unless `allow_changed`.
+    """
+    saved = [*(each.marks for each in snapshots.values()), *removed.values()]
+    old_edges = [edge for marks in saved for edge in marks.get("inputs", ())]
+    present = {OWN_INPUT, *map(repr, graph.edges)}
+    moved = {name: _with_waiting_on(present, each) for name, each in snapshots.items()}
+    discarded = [
+        Loss(name, "discarded", items)
+        for name, marks in removed.items()
+        if (items := items_in(marks.get(UNREAD, {}).get(OWN_INPUT, ())))
+    ]
+    waiting = {edge: entries for marks in saved for edge, entries in marks.get(UNREAD, {}).items()}
+    senders = {node_of(ports_of(edge)[1]): set[str]() for edge in old_edges}
+    for edge_name in old_edges:
+        source, target = ports_of(edge_name)
+        senders[node_of(target)].add(node_of(source))
+    order = list(TopologicalSorter(senders).static_order())
+    # Items that have come further must end up in front, so they are moved last.
+    for old in sorted(waiting.keys() - present, key=lambda edge: order.index(node_of(ports_of(edge)[1]))):
+        if not (items := items_in(waiting[old])):
+            continue
+        new_edges = next_edges(old, old_edges, graph)
+        if not new_edges and not allow_changed:
+            raise StateError(
+                f"the failed run has kept {how_many(items, 'item')} on {old}, but the graph has no such edge any more; "
+                f"draw that branch again, or pass allow_changed=True to drop them"
+            )
+        discarded += [] if new_edges else [Loss(old, "discarded", items)]
+        for edge in new_edges:
+            has_same_sender = repr(edge.source) == ports_of(old)[0]  # the watermarks are promises of that port
+            _put_in_front(moved, edge, [entry for entry in waiting[old] if has_same_sender or len(entry) > 1])
+    return moved, discarded
+
+
+def _with_waiting_on(edges: Container[str], snapshot: NodeSnapshot) -> NodeSnapshot:
+    if UNREAD not in snapshot.marks:
+        return snapshot
+    unread = {edge: entries for edge, entries in snapshot.marks[UNREAD].items() if edge in edges}
+    return replace(snapshot, marks=snapshot.marks | {UNREAD: unread})
+
+
+def _put_in_front(snapshots: dict[str, NodeSnapshot], edge: Edge, entries: list[Any]) -> None:
+    """Let these entries be the first on an edge. A new node gets a snapshot that has only them."""
+    node = edge.target.node
+    marks: dict[str, Any] = {"frontier": -inf, "promised": -inf, "idle": False, "inputs": {}}
+    snapshot = snapshots.get(node.name) or NodeSnapshot(node.state_version, None, marks)
+    unread = snapshot.marks.get(UNREAD, {})
+    unread = {**unread, repr(edge): [*entries, *unread.get(repr(edge), ())]}
+    snapshots[node.name] = replace(snapshot, marks=snapshot.marks | {UNREAD: unread})
 
 
 def correction_before_failure(graph: Graph, snapshots: Mapping[str, NodeSnapshot]) -> str:

@@ -86,8 +86,8 @@ def _announce_changes(run: Execution, resume: Resume) -> None:
         return
     new_code = nodes_with_new_code(run.graph, resume.kept)
     is_new = new_code or resume.gone or run.graph.nodes.keys() - resume.kept.keys()
-    line = resume.changed or resume.with_settings(what_changed(run.graph, resume.kept, resume.gone))
+    line = resume.changed or what_changed(run.graph, resume)
     run.events.add("run.changed", line, code="new_code" if is_new else "same_code")
     # Earlier results are from the old code, or values are not those in the cell, and the notebook has not said so yet.
-    if (is_new or resume.with_settings("")) and not resume.changed:
+    if (is_new or resume.with_settings("") or resume.reason == "failure") and not resume.changed:
         say_under_the_cell(run.name, line)

@@ -238,7 +238,7 @@ def test_a_failure_that_nobody_catches_fails_the_run_in_its_own_node() -> None:
         one_by_one(graph)
 
 
-def test_what_a_failed_chain_had_before_it_is_counted_as_dropped() -> None:
+def test_what_a_failed_chain_had_before_it_is_counted_and_kept() -> None:
     async def main() -> None:
         graph = Graph(
             "fails",
@@ -250,7 +250,7 @@ def test_what_a_failed_chain_had_before_it_is_counted_as_dropped() -> None:
         status = run.status()
         first, inverse = status.node("first"), status.node("inverse")
         assert inverse.items_in["in"] == first.items_out["out"] == first.items_in["in"] == 901
-        assert (inverse.errors, inverse.dropped, inverse.items_out["out"]) == (1, 1, 900)
+        assert (inverse.errors, inverse.held, inverse.dropped, inverse.items_out["out"]) == (1, 1, 0, 900)
         assert balanced(run)
 
     run_virtual(main())

@@ -172,17 +172,18 @@ def test_at_every_moment_each_item_is_somewhere() -> None:
     run_virtual(main())
 
 
-def test_what_a_failure_costs_is_counted() -> None:
+def test_what_a_failure_costs_is_counted_when_a_new_start_discards_it() -> None:
     async def main() -> None:
         source = Replay("numbers", [*range(1, 40), 0, *range(1, 61)])
         run = Graph("costly", (source >> Map("inverse", inverse)).capacity(64) >> Collect("all")).start()
         with pytest.raises(RunFailedError):
             await run.done()
+        assert run.dropped == {}
+        await Graph("costly", Replay("numbers", []) >> Collect("all")).start().done()
         status = run.status()
         edges = {edge.target: edge for edge in status.edges}
         taken, arrived = status.node("inverse").items_in["in"], len(run["all"].items)
-        # Nothing of the batch with the item that failed was sent.
-        assert run.dropped["inverse"] == taken - arrived > 0
+        assert run.dropped["inverse"] + edges["all.in"].dropped == taken - arrived > 0
         assert edges["inverse.in"].sent == edges["inverse.in"].received + edges["inverse.in"].dropped
         assert status.node("numbers").position == edges["inverse.in"].sent
 

@@ -47,7 +47,7 @@ def ended(run: LocalRun) -> None:
     came = status.node("rows").items_out["out"]
     parse = status.node("parse")
     edge = status.edge("rows.out", "parse.in")
-    assert came == parse.items_out["out"] + parse.dropped + edge.dropped
+    assert came == parse.items_out["out"] + parse.held + edge.queued + parse.dropped + edge.dropped
     assert status.model_dump_json()
 
 

@@ -64,13 +64,13 @@ def test_of_a_batch_of_late_items_each_is_counted_whether_they_are_dropped_or_no
     assert [(of(run, name).late, of(run, name).dropped) for name in ("dropping", "keeping")] == [(3, 3), (3, 0)]
 
 
-def test_items_of_which_one_has_no_event_time_are_counted_as_lost_with_the_run_that_fails() -> None:
+def test_items_of_which_one_has_no_event_time_are_kept_by_the_run_that_fails() -> None:
     async def main() -> None:
         run = Graph("g", Replay("readings", [0.0, 1.0, "?", 3.0], time=float) >> Collect("all")).start()
         with pytest.raises(RunFailedError):
             await run.done()
         readings = of(run, "readings")
-        assert readings.position == readings.items_out["out"] + readings.dropped
-        assert sum(run.status().events[0].dropped.values()) == readings.dropped > 0
+        assert readings.position == readings.items_out["out"] + readings.held
+        assert (readings.items_out["out"], run.status().losses) == (2, ())
 
     run_virtual(main())

@@ -76,8 +76,8 @@ def test_a_failed_run_counts_what_its_node_had_in_hand() -> None:
         ("invert", "failed"),
         ("end", "ended"),
     ]
-    assert status.node("invert").dropped == run.dropped["invert"]
-    left = sum(edge.dropped for edge in status.edges) + status.node("invert").dropped
+    assert not run.dropped
+    left = sum(edge.queued for edge in status.edges) + status.node("invert").held
     assert status.node("numbers").items_out["out"] == status.node("end").items_in["in"] + left
 
 

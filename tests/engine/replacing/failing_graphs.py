@@ -199,11 +199,20 @@ STATEFUL = {
     "in_order": (lambda name: Reminder(name, key="id"), reminders),
     "timers": (lambda name: EagerReminder(name, key="id"), eager_reminders),
     "tumbling": (lambda name: sw.Window(name, folding(name), sw.Tumbling(seconds=4), key="k"), windows(4, 4)),
-    "grouped": (lambda name: sw.Window(name, sw.sum(checked(name, "id")), sw.Tumbling(seconds=20), key="k"), windows(20, 20, sum)),
+    "grouped": (
+        lambda name: sw.Window(name, sw.sum(checked(name, "id")), sw.Tumbling(seconds=20), key="k"),
+        windows(20, 20, sum),
+    ),
     "on_columns": (lambda name: sw.Window(name, sw.sum("id"), sw.Tumbling(seconds=4), key="k"), windows(4, 4, sum)),
-    "panes": (lambda name: sw.Window(name, ids_of_pane(name), sw.Tumbling(seconds=4), key=checked(name, "k")), windows(4, 4)),
+    "panes": (
+        lambda name: sw.Window(name, ids_of_pane(name), sw.Tumbling(seconds=4), key=checked(name, "k")),
+        windows(4, 4),
+    ),
     "sliding": (lambda name: sw.Window(name, folding(name), sw.Sliding(seconds=6, every=2), key="k"), windows(6, 2)),
-    "sliced": (lambda name: sw.Window(name, sw.sum(checked(name, "id")), sw.Sliding(seconds=8, every=2), key="k"), windows(8, 2, sum)),
+    "sliced": (
+        lambda name: sw.Window(name, sw.sum(checked(name, "id")), sw.Sliding(seconds=8, every=2), key="k"),
+        windows(8, 2, sum),
+    ),
     "counting": (lambda name: sw.Window(name, ids_of_pane(name), sw.Counting(3), key=checked(name, "k")), threes),
 }
 
@@ -223,9 +232,7 @@ class Plan:
         MISTAKES.calls.clear()
         nodes = ["rows", *self.steps, *self.stateful, "effects"]
         # The number ~id stands for the timer of that row, or for the pane that begins with it.
-        MISTAKES.left = {
-            (random.choice(nodes), random.randrange(-len(self.rows), len(self.rows))) for _ in range(20)
-        }
+        MISTAKES.left = {(random.choice(nodes), random.randrange(-len(self.rows), len(self.rows))) for _ in range(20)}
 
     def graph(self):
         """Draw the graph anew, with other capacities and so with other batches."""

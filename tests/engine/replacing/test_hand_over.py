@@ -285,7 +285,7 @@ def test_files_and_tables_have_each_row_once_and_nothing_warns(tmp_path, file, m
 
 
 async def fail(run):
-    await totals(lambda n: 1 // 0).start().execution.over()
+    await sw.Graph("g", sw.Replay("rows", (1 // n for n in (1, 0))) >> sw.Collect("out")).start().execution.over()
 
 
 @pytest.mark.parametrize(
@@ -311,7 +311,7 @@ def test_a_run_begins_anew_and_says_why_if_none_works(end, why):
     run_virtual(main())
 
 
-def test_a_run_begins_anew_if_the_earlier_one_fails_on_an_item_in_flight():
+def test_a_run_continues_at_the_item_in_flight_on_which_the_earlier_one_fails():
     async def late_failure(n):
         await asyncio.sleep(5)
         raise LookupError(n)
@@ -321,7 +321,7 @@ def test_a_run_begins_anew_if_the_earlier_one_fails_on_an_item_in_flight():
         await asyncio.sleep(0.5)
         new = totals(int, 5, sw.Map("api", int)).start(resume=True)
         await new.done()
-        assert said(new, "run.began_anew") == ["begins anew, because the earlier run has failed"]
+        assert said(new, "run.changed")[0].startswith("continues at the item that failed in api, with 1 waiting item;")
         assert new["out"].items == [0, 1, 3, 6, 10]
 
     run_virtual(main())

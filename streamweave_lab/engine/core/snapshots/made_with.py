@@ -18,6 +18,7 @@ from functools import partial
 from types import CodeType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from streamweave_lab.engine.core.snapshots.unread import FAILED
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.code.definitions import fingerprint_of_function
 from streamweave_lab.graph.code.instructions import PYTHON, closure_of, with_inner
@@ -118,10 +119,11 @@ def changes(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> Iterator[Change]:
 def check_made_with(graph: Graph, kept: Mapping[str, NodeSnapshot], *, allow_changed: bool) -> None:
     """Refuse state that was made with other arguments.
 
-    With `allow_changed` another function is accepted, because it may mean the same; another aggregate is not. Raises:
-    StateError with a sentence for each change.
+    With `allow_changed` another function is accepted, because it may mean the same; another aggregate is not. The node
+    that has failed needs no option, as its function must be corrected. Raises: StateError with each change.
     """
-    if refused := [str(change) for change in changes(graph, kept) if not (allow_changed and change.may_fit)]:
+    allowed = {name for name, each in kept.items() if allow_changed or FAILED in each.marks}
+    if refused := [str(change) for change in changes(graph, kept) if not (change.may_fit and change.node in allowed)]:
         raise StateError("; ".join(refused))
 
 

@@ -294,7 +294,7 @@ def test_nodes_and_edges_of_a_failed_run_can_still_be_looked_at() -> None:
         status = run.status()
         assert (status.state, status.ready, status.node("inverse").state) == ("failed", False, "failed")
         assert status.reasons == ("failed: inverse: ZeroDivisionError('division by zero')",)
-        assert [event.event for event in status.events] == ["run.failed", "node.failed", "run.started"]
+        assert [event.event for event in status.events] == ["run.failed", "node.failed", "run.kept", "run.started"]
         assert status.model_dump_json()
 
     run_virtual(main())

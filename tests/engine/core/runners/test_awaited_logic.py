@@ -109,7 +109,7 @@ def test_of_several_that_fail_at_once_the_account_of_the_failed_run_has_all() ->
         run = Graph("at-once", Replay("n", [1, 7, 13]) >> work >> Collect("all")).start()
         with pytest.raises(RunFailedError):
             await run.done()
-        assert run.dropped == {"work": 3}
+        assert (run.status().node("work").held, run.dropped) == (3, {})
 
     run_virtual(main())
 
