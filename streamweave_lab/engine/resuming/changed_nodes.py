@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
@@ -28,7 +29,7 @@ class NodeChanges(NamedTuple):
     needs_option: bool
     losses: list[Loss]
     """What the removed nodes had lost, and what is discarded with them."""
-    removed: dict[str, dict[str, Any]]
+    removed: Mapping[str, Mapping[str, Any]] = MappingProxyType({})
     """The marks of each removed node, which have the items that wait for it."""
 
     def check(self, subject: str, *, allow_changed: bool) -> None:

@@ -46,6 +46,11 @@ class Stopper:
         self.given_back: list[Batch] = []
         """The items that the node has been given and has not processed, in their order."""
 
+    def watch(self, items: Sequence[Any], times: Sequence[Any] | None, remaining: Iterator[Any]) -> None:
+        """Note that a loop over these items begins. `remaining` drives it, and gives one value for each item."""
+        if self._fail is not None:
+            self.loop = items, times, remaining
+
     def is_fatal(self, error: BaseException) -> bool:
         """Return whether the node has to stop if it meets this error for an item."""
         if issubclass(type(error), KeyboardInterrupt):
@@ -81,7 +86,7 @@ class Stopper:
             self.loop = None
             first = len(items) - length_hint(remaining) - with_present
             deque(remaining, maxlen=0)
-            left_times = list(times[first:]) if times else [None]
+            left_times: list[Any] = list(times[first:]) if times else [None]
             self.given_back.insert(0, Batch(list(items[first:]), None if None in left_times else left_times))
 
 
@@ -96,8 +101,7 @@ def stopper_of(node: Node) -> Stopper:
 def each_item(node: Node, items: Sequence[T], times: Sequence[Any] | None) -> Iterator[T]:
     """Return an iterator over `items` that ends early if the node stops at one of them."""
     remaining = iter(items)
-    if (stopper := getattr(node._outbox, "stopper", None)) is not None:
-        stopper.loop = items, times, remaining
+    getattr(node._outbox, "stopper", _NEVER_STOPS).watch(items, times, remaining)  # `stopper_of`, without a call
     return remaining
 
 

@@ -33,7 +33,7 @@ from streamweave_lab.graph.checks.user_functions import ignored_result_error
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.items.copying import IMMUTABLE_TYPES, copy_containers
-from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of
+from streamweave_lab.graph.items.stopping import item_failure, stopper_of
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.port import I_contra, O_co, Out
@@ -392,9 +392,8 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         """Process each item after the timers that the watermark before it has reached. Yield only after timers."""
         times: Sequence[float | None] = batch.times or [None] * len(batch)
         stopper = stopper_of(self)
-        remaining_times = each_item(self, times, None)
-        if stopper.loop is not None:  # the times drive this loop, because an item is taken only after its timers
-            stopper.loop = batch.items, times, remaining_times
+        remaining_times = iter(times)  # they drive the loop, because an item is taken only after its timers
+        stopper.watch(batch.items, times, remaining_times)
         timers, is_due = self._timers.numbers_by_key, self._timers.is_due
         watermarks = watermarks_of(times) if self._has_item_watermarks else repeat(-math.inf)
         for time, watermark in zip(remaining_times, watermarks, strict=False):
@@ -466,13 +465,15 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         waiting = self._waiting
         now = self._reached
         stopper = stopper_of(self)
-        while not stopper.has_stopped and ((timer_at := self._timers.next()) < math.inf or waiting):
+        until = -math.inf if stopper.has_stopped else until
+        while (timer_at := self._timers.next()) < math.inf or waiting:
             item_at = waiting[0][0] if waiting else math.inf
             # A timer comes before the items of its instant, as the end of a window does.
             if timer_at <= item_at and timer_at <= until:
                 self._dispatch_timer(now)
                 if stopper.has_stopped:
                     self._timers.put_back(timer_at, self._key)
+                    return
             elif item_at < until:
                 now, arrived, item = heappop(waiting)
                 self.holds -= 1
@@ -480,6 +481,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
                 if stopper.has_stopped:
                     heappush(waiting, (now, arrived, item))
                     self.holds += 1
+                    return
             else:
                 break
             yield
@@ -524,11 +526,10 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     def _timing_out(self, until: float, now: float) -> Iterator[None]:
         """Process the timeouts that are due by the time of day `until`. `now` is the argument for `on_timeout`."""
         self._item_time = self._reached if self._reached > -math.inf else None
-        stopper = stopper_of(self)
-        while not stopper.has_stopped and len(self._timeouts) and self._timeouts.next() <= until:
+        while not stopper_of(self).has_stopped and len(self._timeouts) and self._timeouts.next() <= until:
             due, self._key = self._timeouts.pop()
             self._call_hook(self.on_timeout, now, Timer(self._key, due))
-            if stopper.has_stopped:
+            if stopper_of(self).has_stopped:
                 self._timeouts.put_back(due, self._key)
             yield
         self._key = _NO_KEY

@@ -12,8 +12,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import connectors, operators
 from streamweave_lab.cluster.moving import UnsettledError, dropped_items, layout_of, move_state
-from streamweave_lab.engine.resuming.next_edges import next_edges
 from streamweave_lab.cluster.plan.spread import _Planner, plan_spread
+from streamweave_lab.engine.resuming.next_edges import next_edges
 from streamweave_lab.errors import StateError
 from streamweave_lab.status.progress import progress_of
 from tests.cluster.moving.stages import Journey, Stage, is_settled

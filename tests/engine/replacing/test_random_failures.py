@@ -1,6 +1,7 @@
 """Random nodes raise on random items. One is mended each time, and the run continues with other batches."""
 
 import asyncio
+from contextlib import suppress
 
 import pytest
 
@@ -18,14 +19,12 @@ async def continued_to_the_end(plan, **options):
     codes = []
     while True:
         run = plan.graph().start(resume=True, **options)
-        try:
+        with suppress(RunFailedError):
             await asyncio.wait_for(run.done(), 60)
-        except RunFailedError as failure:
-            assert failure.error.args in MISTAKES.left, failure
-            MISTAKES.left.remove(failure.error.args)
-            codes += [each.code for each in run.events if each.event == "run.kept"]
-        else:
             return run, codes
+        assert run.failure.error.args in MISTAKES.left, run.failure
+        MISTAKES.left.remove(run.failure.error.args)
+        codes += [each.code for each in run.events if each.event == "run.kept"]
 
 
 @pytest.mark.parametrize("has_store", [False, True], ids=["in memory", "with a store"])
@@ -36,7 +35,8 @@ def test_all_sinks_and_late_ports_equal_plain_python(seed, has_store, tmp_path, 
     run, codes = asyncio.run(continued_to_the_end(plan, store=tmp_path / "state.db" if has_store else None))
     results, expected = plan.results(run), plan.expected()
     if "earlier" in codes:
-        assert has_store and set(SPOILS) & set(plan.stateful)
+        assert has_store
+        assert set(SPOILS) & set(plan.stateful)
         del results["effects"], expected["effects"]  # a function's effects cannot be taken back
     else:
         assert set(codes) <= {"item"}
