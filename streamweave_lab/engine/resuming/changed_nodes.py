@@ -73,7 +73,7 @@ def bequeathed(losses: Iterable[Loss], snapshots: Mapping[str, NodeSnapshot], gr
 
 
 def _behind_side_ports(graph: Graph) -> set[str]:
-    """Return the nodes that get only refused or late items. Those that they have missed are among the losses."""
+    """Return the nodes that get only refused or late items. Those that no node took earlier are among the losses."""
     behind: set[str] = set()
     for name in graph.nodes:  # senders come first
         ports = [edge.source for edge in graph.edges if edge.target.node.name == name]

@@ -182,7 +182,7 @@ def test_the_commands_rehearse_validate_and_run_agree_about_the_state_of_workers
         "import streamweave_lab as sw\n"
         "count = sw.Reduce('count', lambda n, _: n + 1, initial=0, key=str)\n"
         "old = sw.Graph('g', sw.Replay('n', range(9)) >> count >> sw.Count('seen'))\n"
-        "new = sw.Graph('g', sw.Replay('n', range(9)) >> count >> sw.Count('seen'), count.error >> sw.Count('bad'))\n"
+        "new = sw.Graph('g', sw.Replay('n', range(9)) >> count >> sw.Count('seen'), count.out >> sw.Count('bad'))\n"
     )
 
     def command(line, code=0):

@@ -22,6 +22,7 @@ from streamweave_lab import (
     LocalRun,
     Map,
     MapAsync,
+    Reduce,
     Replay,
     Sink,
     SqliteStore,
@@ -297,9 +298,9 @@ def test_a_second_start_with_a_store_suspends_the_first_and_goes_on_where_it_was
 
 def test_a_graph_with_other_nodes_is_refused_unless_that_is_allowed(tmp_path: Path) -> None:
     store = SqliteStore(tmp_path / "state.db")
-    before = Graph("g", Replay("n", range(5)) >> Map("old", abs) >> Collect("all"))
+    before = Graph("g", Replay("n", range(5)) >> Reduce("old", max, initial=0) >> Collect("all"))
     before.run_to_end(store=store)
-    after = Graph("g", Replay("n", range(8)) >> Map("new", abs) >> Collect("all"))
+    after = Graph("g", Replay("n", range(8)) >> Reduce("new", max, initial=0) >> Collect("all"))
     with pytest.raises(StateError, match="new: new; gone: old; pass allow_changed=True"):
         after.run_to_end(store=store, resume=True)
     run = after.run_to_end(store=store, resume=True, allow_changed=True)
