@@ -144,13 +144,16 @@ class RunFailedError(StreamweaveError):
         if item_shown is None and item is not None:
             item_shown = show(item, 80)
         on_item = "" if item_shown is None else f" on item {item_shown}"
-        # These errors are not the item's fault, so sending the item to the error port would not help.
-        fails_always = isinstance(error, NotAwaitedError | NotImplementedError | NoEventTimeError | KeyboardInterrupt)
-        can_continue = item_shown is not None and has_error_port and not fails_always
+        can_continue = item_shown is not None and has_error_port and is_fault_of_item(error)
         hint = f"; connect {node}.error to a sink to keep such items and continue" if can_continue else ""
         in_node = f" in node {node!r}" if node else ""
         reasons = "; ".join(filter(None, (error_shown or show_error(error), why)))
         super().__init__(f"run {graph!r} failed{in_node}{on_item}: {reasons}{hint}")
+
+
+def is_fault_of_item(error: BaseException) -> bool:
+    """Return whether an error may be the fault of one item, so that it helps to send that item to the error port."""
+    return not isinstance(error, NotAwaitedError | NotImplementedError | NoEventTimeError | KeyboardInterrupt)
 
 
 class AbandonedError(StreamweaveError):

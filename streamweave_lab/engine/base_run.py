@@ -46,6 +46,7 @@ from streamweave_lab.views.display import run_bundle
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.events.recording import Recording
+    from streamweave_lab.engine.events.start_lines import Start
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.launch.types import Export, Limits, Server, Watch
 else:
@@ -66,6 +67,8 @@ class BaseRun(AnyRun, Run):
     """Whether a caller has got the failure of the run as an exception."""
     _outlives_process = False
     """Whether its nodes continue when this process has ended."""
+    _start: Start | None = None
+    """How `Graph.start` was called, for the lines that a failed run offers; None if it was not."""
 
     def __init__(
         self,
@@ -95,6 +98,11 @@ class BaseRun(AnyRun, Run):
     def config(self) -> Config | None:
         """The configuration in force."""
         return self._parts.config
+
+    @property
+    def store(self) -> Any:
+        """What `start` was given as `store=`, to pass to the start that resumes; None if it was given none."""
+        return None if self._start is None else self._start.options.get("store")
 
     @property
     def events(self) -> tuple[EventStatus, ...]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from copy import copy
 from os import PathLike
 from typing import TYPE_CHECKING, Any, Literal, overload
 
@@ -159,6 +160,19 @@ class Graph(OwnNames):
             if problem := why_name_is_taken(name):
                 raise GraphError(f"graph {self.name!r}: {problem}")
         return class_for(declarations.values()) if declarations else NoSettings
+
+    def extended(self, *paths: ClosedPath, supervise: Mapping[str, Supervision | Policy] | None = None) -> Graph:
+        """Return a graph that has these paths and policies too, and the name and other options of this one.
+
+        `graph.extended(graph["parse"].error >> sw.Collect("bad"))` keeps the items that "parse" refuses.
+
+        Raises: GraphError, as for any graph.
+        """
+        graph, policies = copy(self), {**self.supervise, **(supervise or {})}
+        drawn = (ClosedPath(self.edges), *self, *paths)
+        Graph.__init__(graph, self.name, *drawn, redact=self.redact, supervise=policies, drills=self.drills)
+        graph._quiet = self._quiet
+        return graph
 
     def _field_uses_under(self, config: Config | None) -> Mapping[str, FieldUses]:
         """Return what tells each source of texts, such as CSV, which columns to convert."""

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 import traitlets
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.readings.build_status import read_summary
 from streamweave_lab.engine.readings.frame_numbers import NumberReader
@@ -131,6 +132,8 @@ class Console(BaseWidget):
         status = run.status()
         self._last_status = status
         self._feed = run._feed if isinstance(run, OpenedRecord) else Feed()  # a recorded run brings its history
+        if not self._feed.recorded:
+            self._feed.failure = failure_help(run, status)
         self._fetching: asyncio.Task[None] | None = None
         self._last_past_request: _PastRequest | None = None
         self._edits: Mapping[str, str] = {}
@@ -140,7 +143,9 @@ class Console(BaseWidget):
         self._has_moved_on = False
         """Whether it shows a successor of the run that it was made for."""
         self._timer: asyncio.TimerHandle | None = None
-        """The next read. It is None until a page has shown the console, and never again after that."""
+        """The next read. It is None until a page has shown the console of an active run, and never again after that."""
+        self._was_shown = False
+        """Whether a page has shown the console, perhaps only after the end of its run."""
         self._loop = _loop_for(run)
         self._text = f"<console of run {run.name!r}>"
         super().__init__(topology=frames.topology(status, getattr(run, "url", None)), **self._feed.everything(status))
@@ -163,7 +168,7 @@ class Console(BaseWidget):
         self._services += [make(run, self._loop, self._send_to_pages, self._feed) for make in _SERVICES_WITH_FEED]
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, Any], dict[str, Any]]:
-        data: dict[str, Any] = {"text/plain": repr(self), "text/html": static_view(self.status())}
+        data: dict[str, Any] = {"text/plain": repr(self), "text/html": static_view(self.status(), self._feed.failure)}
         data[WIDGET] = {"version_major": 2, "version_minor": 0, "model_id": self.model_id}
         return data, {}
 
@@ -200,6 +205,7 @@ class Console(BaseWidget):
 
     def _on_visible(self, page: str, visible: bool, nodes: Iterable[str]) -> None:
         """Note whether a page shows the console, and send everything if it is the first one to watch."""
+        self._was_shown = True
         is_first_viewer = self._feed.viewers.note(page, visible, SYSTEM_CLOCK.now(), nodes)
         if self._loop is not None and self._run is not None and (is_first_viewer or self._timer is None):
             self._loop.call_soon_threadsafe(self._send_everything)
@@ -286,7 +292,7 @@ class Console(BaseWidget):
 
     def _show_successor(self, run: LocalRun) -> None:
         """Switch to a successor, unless no page has ever shown the console, or its output was cleared."""
-        if self._loop is None or self._timer is None or self._is_dismissed:
+        if self._loop is None or not self._was_shown or self._is_dismissed:
             return
         if self._run is not None:  # the end of the run before is shown first
             self._loop.call_later(_SETTLE_POLL_SECONDS, self._show_successor, run)
@@ -296,6 +302,7 @@ class Console(BaseWidget):
 
     def _switch_to(self, run: Run) -> None:
         """Show `run` in place of the one that has ended."""
+        self._feed.failure = None
         self._connect_to(run)
         run.on_end(self._on_end)
         self._send_everything()
@@ -333,10 +340,10 @@ class Console(BaseWidget):
             self._loop.call_later(_SETTLE_POLL_SECONDS, self._show_end)
             return
         self._last_status = self._run.status()
+        self._feed.failure = failure_help(self._run, self._last_status)
         now = SYSTEM_CLOCK.now()
         self._send_changes(partial(self._feed.next_message, self._last_status, now), now)
-        was_shown = self._timer is not None
-        if was_shown and (coming := next_run(self._run, self._last_status)) is not None:
+        if self._was_shown and (coming := next_run(self._run, self._last_status)) is not None:
             self._start_fetch(self._show_next_process(coming))
         self._release()
         whole = self._feed.everything(self._last_status)

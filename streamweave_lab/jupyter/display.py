@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.engine.event_loop import in_kernel
+from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.drawing.shape import size_text
@@ -42,7 +43,7 @@ def console(run: Run) -> Console:
     widget = _CONSOLES.get(run)
     if widget is None or widget._has_moved_on:
         widget = _CONSOLES[run] = _new_console(run)
-        keep_picture(widget, lambda widget: picture(widget.status()))
+        keep_picture(widget, lambda widget: picture(widget.status(), widget._feed.failure))
     return widget
 
 
@@ -53,7 +54,8 @@ def run_bundle(run: Run) -> tuple[dict[str, Any], dict[str, Any]]:
     """
     status = run.status()
     elsewhere = hasattr(run, "url")  # only a run in another process has an address
-    data: dict[str, Any] = {"text/plain": run_text(status, elsewhere=elsewhere), "text/html": static_view(status)}
+    html = static_view(status, failure_help(run, status))
+    data: dict[str, Any] = {"text/plain": run_text(status, elsewhere=elsewhere), "text/html": html}
     if in_kernel():
         with suppress(MissingExtraError):  # without widgets the kernel shows the HTML
             data[WIDGET] = {"version_major": 2, "version_minor": 0, "model_id": console(run).model_id}

@@ -168,7 +168,8 @@ def add_past(history: History, run: PastRun, zero: float) -> None:
 def _summary_then(status: Status) -> Entry:
     """Return the console's summary (state, bottleneck and the like) for a Status from the past."""
     slots = [(node.name, node.slots) for node in status.nodes if node.slots]
-    return {**summary_message(summary_of(status)), "resumed": None, "slots": slots, "edited": edit_findings(status)}
+    own = {"resumed": None, "slots": slots, "edited": edit_findings(status), "failure": None}
+    return {**summary_message(summary_of(status)), **own}
 
 
 def _translated(frames: Iterable[bytes], old: Status, new: Status) -> list[bytes]:

@@ -21,6 +21,7 @@ from dataclasses import asdict
 from math import inf
 from typing import Any
 
+from streamweave_lab.engine.events.ways_on import FailureHelp
 from streamweave_lab.engine.readings.frame_numbers import Numbers
 from streamweave_lab.engine.readings.summary import Summary, summary_of
 from streamweave_lab.jupyter.earlier_runs import KeptRun, ShownEnd, add_past, within_limits
@@ -121,6 +122,8 @@ class Feed:
         """How the run ended, if the feed shows a record and no live run."""
         self.advice: list[dict[str, Any]] = []
         """The rows of advice that the pages have. `panels/advice.py` keeps and sends them."""
+        self.failure: FailureHelp | None = None
+        """What the pages show once the run has failed. The console sets it."""
         self._edition = 0
         self._sent_edition = 0
         self._last_reported: Status | None = None
@@ -337,7 +340,8 @@ class Feed:
             self._last_change, self._changed_at = change, now
 
     def _summary_message(self, summary: Summary) -> dict[str, Any]:
-        return {**summary_message(summary), "resumed": self._resumed_at, "slots": self._slots, "edited": self._edited}
+        own = {"resumed": self._resumed_at, "slots": self._slots, "edited": self._edited}
+        return {**summary_message(summary), **own, "failure": self.failure and asdict(self.failure)}
 
     def _changes_besides_numbers(self, summary: Summary) -> dict[str, Any]:
         """Return everything besides numbers that has changed since the last frame."""

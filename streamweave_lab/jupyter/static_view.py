@@ -13,6 +13,7 @@ from html import escape
 
 from streamweave_lab.config.form import Form
 from streamweave_lab.config.tuning_form import tuned_fields, with_tuning
+from streamweave_lab.engine.events.ways_on import FailureHelp
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, Tone, draw_html_image
 from streamweave_lab.showing import duration, how_many, instant
@@ -30,24 +31,26 @@ _TABLE = "border-collapse:collapse;margin:8px 0;font-size:12px;color:inherit"
 _LEFT = "text-align:left;padding:3px 16px 3px 0;border-bottom:1px solid rgba(128,128,128,.35)"
 _RIGHT = _LEFT.replace("left", "right", 1) + ";font-variant-numeric:tabular-nums"
 _QUIET = "opacity:.75"
+_CODE = "margin:2px 0 8px;padding:4px 8px;white-space:pre-wrap;font-size:12px;background-color:rgba(128,128,128,.12)"
 _SIGNS = {"ok": "✓", "ended": "■", "paused": "❚❚", "short": "▲", "failed": "✕"}
 """By the tone of a run's end; "short" means that something was left undone or dropped."""
 
 
-def static_view(status: Status) -> str:
+def static_view(status: Status, failure: FailureHelp | None = None) -> str:
     """Return a run as HTML without scripts.
 
     A running run shows only its graph. An ended one also shows its items, errors, late and dropped items. There are no
-    clocks and no rates, so that the same items always give the same HTML.
+    clocks and no rates, so that the same items always give the same HTML. With `failure`, it shows the ways on.
     """
     end = ending(status)  # the words for how the run has ended; None if it has not
-    return _view(status, _title(status, end), drawing(status, counts=end is not None), numbers=end is not None)
+    title = _title(status, end) + _failure_html(failure)
+    return _view(status, title, drawing(status, counts=end is not None), numbers=end is not None)
 
 
-def picture(status: Status) -> str:
+def picture(status: Status, failure: FailureHelp | None = None) -> str:
     """Return a run as HTML without scripts, with its numbers, their time and its diagnosis even if it has not ended."""
     if end := ending(status):
-        return _view(status, _title(status, end), calm_drawing(status), numbers=True)
+        return _view(status, _title(status, end) + _failure_html(failure), calm_drawing(status), numbers=True)
     text = f"was {status.state} at {instant(status.taken_at)}, up {duration(status.uptime)}"
     if status.state == "running" and not status.ready:
         text += f", and not ready: {'; '.join(status.reasons)}"
@@ -72,6 +75,19 @@ def _view(status: Status, title: str, image: str, *, numbers: bool) -> str:
     if numbers:
         parts.append(f'<div style="{_TABLES}">{_ports_table(status)}{_edges_table(status)}</div>')
     return f'<div style="{_BOX}">{"".join(parts)}</div>'
+
+
+def _failure_html(failure: FailureHelp | None) -> str:
+    """Return the user's line, what is kept and the ways on. The title has the item and the error."""
+    if failure is None:
+        return ""
+    parts = [f'<div>{escape(str(line))}</div><pre style="{_CODE}">{escape(line.code)}</pre>' for line in failure.lines]
+    parts += [f"<div><strong>Kept:</strong> {escape(failure.kept)}</div>"] if failure.kept else []
+    parts += [
+        f'<div><strong>{way.title}.</strong> {escape(way.text)}</div><pre style="{_CODE}">{escape(way.code)}</pre>'
+        for way in failure.ways
+    ]
+    return f'<div style="margin-top:6px">{"".join(parts)}</div>'
 
 
 def _lines(sentences: Iterable[str]) -> str:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Literal
 
 from streamweave_lab.engine.events.event_log import warn
+from streamweave_lab.engine.events.start_lines import noting_start
 from streamweave_lab.engine.readings.read_losses import warn_of_losses
 from streamweave_lab.engine.reconfigure.fitting import config_for_start
 from streamweave_lab.engine.resuming.resume import CheckpointOptions, resume_choice
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from streamweave_lab.state.find_store import StoreOrPlace
 
 
+@noting_start
 def start(
     graph: Graph,
     config: Config | str | PathLike[str] | None,

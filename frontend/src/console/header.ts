@@ -1,6 +1,7 @@
 // The first lines of the strip, which say whether the run is well, and the notice that says why there is no news.
 
 import { h, type Part, setAttribute, setText, setVisible } from "./dom.js";
+import { failureOf } from "./failure.js";
 import { capital, duration } from "./format.js";
 import type { GraphNode } from "./messages.js";
 import { SILENT, type Store } from "./store.js";
@@ -65,6 +66,8 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
 }
 
 function reasonsText(store: Store): string {
+  const failure = failureOf(store);
+  if (failure) return failure.losses; // the rest is in the panel below
   if (store.over) return store.summary.ending?.sentence ?? "";
   if (store.end) return `the run ${store.end.outcome}`;
   return reasonsOf(store).join(" · ");

@@ -9,6 +9,7 @@ import { chartsPanel } from "./charts.js";
 import { h, keepKeys, type Part, setAttribute } from "./dom.js";
 import { drawerPanel } from "./drawer/drawer.js";
 import { eventsPanel, isTrouble } from "./events.js";
+import { failurePanel } from "./failure.js";
 import { graphPanel } from "./graph.js";
 import { header, notice } from "./header.js";
 import { Link, type Model } from "./link.js";
@@ -30,6 +31,7 @@ function page(link: Link, selection: Selection, redraw: () => void) {
   const slider = timeSlider(store);
   const head = header(store, controls.element, controls.outcome);
   const news = notice(store);
+  const failure = failurePanel(store);
   const runs = runsNotice(store);
   const figures = tiles(store, selection);
   const advice = adviceList(link);
@@ -73,13 +75,14 @@ function page(link: Link, selection: Selection, redraw: () => void) {
     { class: "sw-console", role: "region", tabindex: -1, "aria-label": `console of run ${store.topology.graph}` },
     h("div", { class: "sw-strip" }, head.element, figures.element, advice.element),
     news.element,
+    failure.element,
     runs.element,
     controls.place,
     h("div", { class: "sw-stage" }, ...stage.map((part) => part.element)),
     below.element,
   );
   keepKeys(root);
-  const parts: Part[] = [below, ...stage, head, controls, news, runs, figures, advice, slider]; // those that measure the page come first
+  const parts: Part[] = [below, ...stage, head, controls, news, failure, runs, figures, advice, slider]; // those that measure the page come first
   return { root, parts };
 }
 

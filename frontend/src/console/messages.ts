@@ -42,6 +42,18 @@ export interface End {
   why: string;
 }
 
+/** What has happened, what is kept, and the ways on; see engine/events/ways_on.py. */
+export interface FailureHelp {
+  node: string | null;
+  item: string | null;
+  error: string;
+  /** The user's lines in the failing call. The innermost is last. */
+  lines: { source: string; number: number; function: string; code: string }[];
+  kept: string;
+  losses: string;
+  ways: { title: string; text: string; code: string }[];
+}
+
 export interface Summary {
   state: string;
   ready: boolean;
@@ -82,6 +94,7 @@ export interface Summary {
   resumed?: number | null;
   kept?: { last: number | null; from: number | null; problem: string | null } | null;
   ending?: { tone: string; word: string; sentence: string; cut: boolean; finished: string[] } | null;
+  failure?: FailureHelp | null;
   shards?: { text: string; troubles: string[] } | null;
   /** The account of losses. Its numbers are in the frames. */
   losses?: { cause: string; place: string; advice: string }[];

@@ -10,17 +10,15 @@ import sys
 import threading
 from contextvars import Context, copy_context
 from functools import partial
-from traceback import walk_tb
+from textwrap import indent
 from typing import TYPE_CHECKING, TypeVar
 from weakref import ref
 
 from streamweave_lab.engine.event_loop import in_kernel
-from streamweave_lab.engine.profiling.sources import own_sources
+from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.readings.read_losses import has_no_viewer
 from streamweave_lab.showing import printable
-from streamweave_lab.status.ending import failed_at
-from streamweave_lab.tracebacks.debugger import can_debug, running_shell
-from streamweave_lab.tracebacks.frames import failing_call
+from streamweave_lab.tracebacks.debugger import running_shell
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.base_run import BaseRun
@@ -30,7 +28,8 @@ R = TypeVar("R", bound="BaseRun")
 
 _GRACE_SECONDS = 0.5
 """How long to wait before printing. The next line or cell may still open a console, or await `run.done()`."""
-_MAX_FRAMES = 5
+_MAX_CODE_LINES = 4
+"""Longer code of a way on is left to the console."""
 
 
 class _Notebook:
@@ -96,33 +95,14 @@ def _print_if_unseen(run: BaseRun) -> None:
 
 
 def _failure_lines(run: BaseRun, failure: RunFailedError) -> list[str]:
-    """Return the error, the last frames that are in the user's own code, and how to open the debugger."""
+    """Return the error, the last frames that are in the user's own code, what is kept, and the ways on."""
     lines = [f"RunFailedError: {failure}"]
-    frames = _frames_of(run, failure)
-    sources = own_sources(file for file, _, _ in frames)
-    own_frames = [(file, number, function) for file, number, function in frames if file in sources]
-    for file, number, function in own_frames[-_MAX_FRAMES:]:
-        lines.append(f"  {sources[file].name}, line {number}, in {function}")
-        lines += [f"    {line.strip()}" for line in sources[file].lines[number - 1 : number]]
-    if can_debug(failure):
-        lines.append(_how_to_debug(run))
+    if (told := failure_help(run, run.status())) is None:
+        return lines
+    lines += [f"  {line}\n    {line.code}" for line in told.lines]
+    lines += [f"Kept: {told.kept}"] if told.kept else []
+    for way in told.ways:
+        is_short = way.code.count("\n") < _MAX_CODE_LINES
+        code = indent(way.code, "    ") if is_short else "    (end a cell with the run: its console has the code)"
+        lines.append(f"{way.title}. {way.text}\n{code}")
     return lines
-
-
-def _frames_of(run: BaseRun, failure: RunFailedError) -> list[tuple[str, int, str]]:
-    """Return the file, line and function of each frame of the failing call.
-
-    If the traceback is not here to debug, as after a failure on a worker, they are read from the run's Status.
-    """
-    if can_debug(failure):
-        frames = walk_tb(failing_call(failure.error))
-        return [(frame.f_code.co_filename, number, frame.f_code.co_name) for frame, number in frames]
-    return failed_at(run.status())
-
-
-def _how_to_debug(run: BaseRun) -> str:
-    """Return a hint that uses the name of the user's own variable for the run, if there is one."""
-    names = [name for name, value in running_shell().user_ns.copy().items() if value is run and name[0] != "_"]
-    if not names:
-        return "After run = graph.start(), run.debug() opens the debugger in that call."
-    return f"{names[0]}.debug() opens the debugger in that call."

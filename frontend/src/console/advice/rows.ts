@@ -1,5 +1,6 @@
 // One row of advice: an offer with its button, and then what has come of it. jupyter/panels/advice_board.py sends them.
 
+import { copyable } from "../copyable.js";
 import { button, h, setAttribute, setText, setVisible } from "../dom.js";
 import { capital } from "../format.js";
 import type { Link } from "../link.js";
@@ -13,7 +14,6 @@ const AIMS: Record<string, string> = {
   silent: "To go on without",
 };
 const TONES: Record<string, string> = { helped: "ok", failed: "warning", "taken-back": "warning", unknown: "lost" };
-const COPIED = 2000; // milliseconds
 
 export type RowView = ReturnType<typeof rowView>;
 
@@ -132,25 +132,4 @@ export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
     },
   };
   return view;
-}
-
-/** A text with its button Copy. */
-function copyable(what: string) {
-  const text = h("code");
-  const say = (word: string) => {
-    setText(copy, word);
-    setTimeout(() => setText(copy, "Copy"), COPIED);
-  };
-  const copy = button("Copy", "copy", async () => {
-    try {
-      await navigator.clipboard.writeText(text.textContent ?? "");
-      say("Copied");
-    } catch {
-      getSelection()?.selectAllChildren(text); // a page that is served without TLS has no clipboard
-      say(document.execCommand("copy") ? "Copied" : "Ctrl+C");
-    }
-  });
-  setAttribute(copy, "title", `Copy ${what}`);
-  setAttribute(copy, "aria-live", "polite");
-  return { element: h("div", { class: "sw-advice-lines" }, text, copy), show: (lines: string) => setText(text, lines) };
 }

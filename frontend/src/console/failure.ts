@@ -1,0 +1,67 @@
+// The panel of a failed run: the item, the error, the user's own line, what is kept, and the ways on.
+
+import "./failure.css";
+import { copyable } from "./copyable.js";
+import { type Child, h, type Part, setText, setVisible } from "./dom.js";
+import type { FailureHelp } from "./messages.js";
+import type { Store } from "./store.js";
+
+/** The failure to show. An earlier run has none, because its ways on no longer apply. */
+export function failureOf({ summary, earlierRun }: Store): FailureHelp | null {
+  return earlierRun ? null : (summary.failure ?? null);
+}
+
+export function failurePanel(store: Store): Part {
+  // It is always in the page, because screen readers announce only changes of what they know.
+  const announced = h("p", { class: "sw-aside", role: "status" });
+  const panel = h("section", { class: "sw-failure", "aria-label": "Failure", hidden: true });
+  let drawn = "null";
+  const update = () => {
+    const failure = failureOf(store);
+    const next = JSON.stringify(failure);
+    if (next === drawn) return; // new elements would lose the focus and the selected text
+    drawn = next;
+    setVisible(panel, failure !== null);
+    setText(announced, failure ? `${headline(failure)}: ${failure.error}` : "");
+    panel.replaceChildren(...(failure ? [h("h3", {}, headline(failure)), facts(failure), ...ways(failure)] : []));
+  };
+  return { element: h("div", {}, announced, panel), update };
+}
+
+function headline({ node, item }: FailureHelp): string {
+  if (!node) return "The run failed";
+  return item === null ? `${node} failed` : `${node} failed on an item`;
+}
+
+function facts({ item, error, lines, kept }: FailureHelp): HTMLElement {
+  const row = (name: string, ...content: Child[]) => [
+    h("dt", {}, name),
+    h("dd", { "data-fact": name.toLowerCase() }, ...content),
+  ];
+  const places = lines.map((line) =>
+    h(
+      "div",
+      { class: "sw-failure-line" },
+      h("code", {}, line.code),
+      h("span", { class: "sw-soft" }, `${line.source}, line ${line.number}, in ${line.function}`),
+    ),
+  );
+  return h(
+    "dl",
+    {},
+    ...row("Error", h("code", {}, error)),
+    ...(item === null ? [] : row("Item", h("code", {}, item))),
+    ...(places.length ? row("Code", ...places) : []),
+    ...(kept ? row("Kept", kept) : []),
+  );
+}
+
+function ways(failure: FailureHelp): HTMLElement[] {
+  const rows = failure.ways.map(({ title, text, code }) => {
+    const lines = copyable(`the code for "${title}"`, "sw-failure-code");
+    lines.show(code);
+    const about = h("div", {}, h("h4", {}, title), h("p", { class: "sw-soft" }, text));
+    return h("div", { class: "sw-way", role: "group", "aria-label": title }, about, lines.element);
+  });
+  return rows.length ? [h("div", { class: "sw-ways" }, ...rows)] : [];
+}
