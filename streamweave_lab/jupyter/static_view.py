@@ -82,7 +82,7 @@ def _failure_html(failure: FailureHelp | None) -> str:
     if failure is None:
         return ""
     parts = [f'<div>{escape(str(line))}</div><pre style="{_CODE}">{escape(line.code)}</pre>' for line in failure.lines]
-    parts += [f"<div><strong>Kept:</strong> {escape(failure.kept)}</div>"] if failure.kept else []
+    parts += [f"<div><strong>State:</strong> {escape(failure.kept)}</div>"] if failure.kept else []
     parts += [
         f'<div><strong>{way.title}.</strong> {escape(way.text)}</div><pre style="{_CODE}">{escape(way.code)}</pre>'
         for way in failure.ways

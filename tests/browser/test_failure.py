@@ -53,7 +53,7 @@ def test_the_copied_code_continues_a_failed_run_twice_and_the_views_keep_their_p
     table, failure = book.cell(2).locator(".sw-sink:not(.sw-chart)"), console.locator(".sw-failure")
     expect(failure.locator("[data-fact=item]")).to_have_text("{'n': 30, 'price': '<i>n/a</i>'}")
     expect(failure.locator("[data-fact=code]")).to_contain_text("# <b>text</b>cell [1], line 2, in parse")
-    expect(failure.locator("[data-fact=kept]")).to_be_visible()
+    expect(failure.locator("[data-fact=state]")).to_be_visible()
     expect(failure.get_by_role("group", name="Debug")).to_contain_text("sales.debug()")
     for view in (chart, table):
         expect(view).to_contain_text("run failed")

@@ -52,7 +52,7 @@ function facts({ item, error, lines, kept }: FailureHelp): HTMLElement {
     ...row("Error", h("code", {}, error)),
     ...(item === null ? [] : row("Item", h("code", {}, item))),
     ...(places.length ? row("Code", ...places) : []),
-    ...(kept ? row("Kept", kept) : []),
+    ...(kept ? row("State", kept) : []),
   );
 }
 
@@ -60,6 +60,7 @@ function ways(failure: FailureHelp): HTMLElement[] {
   const rows = failure.ways.map(({ title, text, code }) => {
     const lines = copyable(`the code for "${title}"`, "sw-failure-code");
     lines.show(code);
+    lines.element.querySelector("code")?.setAttribute("tabindex", "0"); // long code scrolls, also by keys
     const about = h("div", {}, h("h4", {}, title), h("p", { class: "sw-soft" }, text));
     return h("div", { class: "sw-way", role: "group", "aria-label": title }, about, lines.element);
   });

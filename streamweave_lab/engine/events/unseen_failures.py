@@ -100,7 +100,7 @@ def _failure_lines(run: BaseRun, failure: RunFailedError) -> list[str]:
     if (told := failure_help(run, run.status())) is None:
         return lines
     lines += [f"  {line}\n    {line.code}" for line in told.lines]
-    lines += [f"Kept: {told.kept}"] if told.kept else []
+    lines += [f"State: {told.kept}"] if told.kept else []
     for way in told.ways:
         is_short = way.code.count("\n") < _MAX_CODE_LINES
         code = indent(way.code, "    ") if is_short else "    (end a cell with the run: its console has the code)"

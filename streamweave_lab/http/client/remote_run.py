@@ -59,6 +59,7 @@ _NEXT_RUN_WAIT_SECONDS = 600.0
 _NEXT_RUN_POLL_SECONDS = 1.0
 _CALL_IT_THERE = "call it in the process that started the run"
 _ADVICE_BY_LOCAL_ATTRIBUTE = {
+    "store": "status().checkpoint describes its checkpoints",
     "config": "its values are in run.status().config",
     "graph": "its nodes and edges are in run.status()",
     "heartbeat": "run.status().stale_seconds says for how long it has not answered",

@@ -1,21 +1,22 @@
 """The code that a failed run offers works when it is pasted into a cell of a real kernel."""
 
 import json
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.jupyter.conftest import Kernel
+from tests.jupyter.test_failures import next_print
 
 pytestmark = pytest.mark.systems
 
 PREPARE = """
-import json, pathlib, dataclasses
+import json, dataclasses
 from streamweave_lab.engine.events import ways_on
+from streamweave_lab.engine.core.failures import interrupts
 for _name in ("run", "graph", "mine", "shop", "step", "store"):
     globals().pop(_name, None)
-for _file in pathlib.Path().glob("*.db*"):
-    _file.unlink()
 rows = ["1", "2", "n/a", "4", "?", "6"]
 """
 WRONG = "def parse(text):\n    return int(text)\n"
@@ -53,8 +54,8 @@ def results(kernel: Kernel, *cells: str, sink: str = "out") -> str:
 
 
 @pytest.fixture(autouse=True)
-def _prepared(kernel: Kernel) -> None:
-    run_cells(kernel, PREPARE)
+def _prepared(kernel: Kernel, tmp_path: Path) -> None:
+    run_cells(kernel, PREPARE, f"%cd -q {tmp_path}")
 
 
 @pytest.mark.parametrize("cells", EACH_LAYOUT)
@@ -94,6 +95,17 @@ def test_the_code_does_not_undo_the_correction_of_a_lambda(kernel: Kernel) -> No
     wrong = STEP.replace(", parse)", ", lambda text: int(text))")
     code = offered(kernel, wrong, f"{WITH_STEP}\nmine = shop.start()")["Correct"]["code"]
     assert results(kernel, wrong.replace("int(", "len("), code) == "[1, 2, 3, 1, 1, 1]"
+
+
+def test_an_interrupted_call_is_no_fault_of_its_item_and_is_continued(kernel: Kernel) -> None:
+    endless = "def parse(text):\n    while text == '?':\n        print('stuck', flush=True)\n        time.sleep(99)\n"
+    run_cells(kernel, "import time\ninterrupts.STALL_SECONDS = 0.0", f"{endless}    return 9")
+    kernel.client.execute(f"mine = {DRAWN}.start()", stop_on_error=False)
+    next_print(kernel, "stuck")
+    kernel.manager.interrupt_kernel()
+    told = offered(kernel)
+    assert [way["title"] for way in told["ways"]] == ["Correct and resume", "Debug"]
+    assert results(kernel, RIGHT, told["Correct"]["code"]) == "[9, 9, 9, 9, 0, 6]"
 
 
 def test_a_start_inside_a_function_or_without_variables_has_code_that_works(kernel: Kernel) -> None:
