@@ -37,7 +37,8 @@ class WithoutErrorPort(sw.Node):
 
 
 async def failed(step: Any, config: Any = None, **options: Any) -> tuple[Any, FailureHelp]:
-    graph = sw.Graph("shop", sw.Replay("rows", ["1", "<i>", "3"]) >> step >> sw.Collect("out"), **options)
+    paths = sw.Replay("rows", ["1", "<i>", "3"]) >> step.in_, step.out >> sw.Collect("out")
+    graph = sw.Graph("shop", *paths, **options)
     run = graph.start(config)
     await run.over()
     told = failure_help(run, run.status())
