@@ -16,6 +16,7 @@ import asyncio
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from weakref import WeakKeyDictionary
 
 import traitlets
 
@@ -48,6 +49,7 @@ if TYPE_CHECKING:
 
     from streamweave_lab.engine.execution import Execution
     from streamweave_lab.engine.protocol import Run
+    from streamweave_lab.jupyter.earlier_runs import KeptRun
     from streamweave_lab.status.document import Status
 
 
@@ -73,6 +75,10 @@ _SERVICES_WITH_FEED: tuple[Callable[..., Service], ...] = (Adviser, Reports)
 
 _SETTLE_POLL_SECONDS = 0.02
 """How often an ended run is asked whether it has settled, that is, whether its final Status is ready."""
+
+
+_RUNS_BEFORE: WeakKeyDictionary[Run, list[KeptRun]] = WeakKeyDictionary()
+"""By successor, what the console of the run before it has seen. A cell that runs again makes a new console."""
 
 
 class _PastRequest(NamedTuple):
@@ -134,6 +140,7 @@ class Console(BaseWidget):
         self._feed = run._feed if isinstance(run, OpenedRecord) else Feed()  # a recorded run brings its history
         if not self._feed.recorded:
             self._feed.failure = failure_help(run, status)
+        self._take_runs_before(run)
         self._fetching: asyncio.Task[None] | None = None
         self._last_past_request: _PastRequest | None = None
         self._edits: Mapping[str, str] = {}
@@ -236,6 +243,8 @@ class Console(BaseWidget):
             return
         now = SYSTEM_CLOCK.now()
         with self._report_errors():
+            if self._take_runs_before(self._run):
+                self._send_present()
             number_reader = self._number_reader
             if number_reader is not None and not self._needs_whole_status(number_reader.run):
                 summary = read_summary(number_reader.run)  # quicker than a whole Status
@@ -251,6 +260,13 @@ class Console(BaseWidget):
             self._send_changes(next_message, now)
             self._fetch_past_once(self._run, status)
         self._timer = self._loop.call_later(self._feed.interval(now), self._read)
+
+    def _take_runs_before(self, run: Run) -> bool:
+        """Add the past that another console has left for `run`, unless this one has a past. Return whether it did."""
+        runs = None if self._feed.earlier else _RUNS_BEFORE.get(run)
+        if runs:
+            self._feed.take_earlier(runs)
+        return bool(runs)
 
     def _needs_whole_status(self, run: Execution) -> bool:
         """Return whether nodes were edited since the last call, or may have other slots. A summary does not tell."""
@@ -291,14 +307,16 @@ class Console(BaseWidget):
         soon_on(self._loop, self._show_successor, run)
 
     def _show_successor(self, run: LocalRun) -> None:
-        """Switch to a successor, unless no page has ever shown the console, or its output was cleared."""
-        if self._loop is None or not self._was_shown or self._is_dismissed:
+        """Leave the past to a successor, and switch to it unless the output was cleared. Only if a page has looked."""
+        if self._loop is None or not self._was_shown:
             return
         if self._run is not None:  # the end of the run before is shown first
             self._loop.call_later(_SETTLE_POLL_SECONDS, self._show_successor, run)
             return
-        self._has_moved_on = True
-        self._switch_to(run)
+        _RUNS_BEFORE[run] = self._feed.runs()
+        if not self._is_dismissed:
+            self._has_moved_on = True
+            self._switch_to(run)
 
     def _switch_to(self, run: Run) -> None:
         """Show `run` in place of the one that has ended."""
@@ -341,6 +359,7 @@ class Console(BaseWidget):
             return
         self._last_status = self._run.status()
         self._feed.failure = failure_help(self._run, self._last_status)
+        self._take_runs_before(self._run)
         now = SYSTEM_CLOCK.now()
         self._send_changes(partial(self._feed.next_message, self._last_status, now), now)
         if self._was_shown and (coming := next_run(self._run, self._last_status)) is not None:

@@ -13,6 +13,7 @@ from dataclasses import asdict, dataclass, replace
 from math import nan
 from typing import Any
 
+from streamweave_lab.engine.profiling.sources import cell_name
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter.frames import events, frame, layout, summary_message
 from streamweave_lab.jupyter.history import HISTORY_BYTES, Entry, History, Moment
@@ -20,7 +21,7 @@ from streamweave_lab.recording.past import PastRun, choose_runs
 from streamweave_lab.showing import instant
 from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import MAX_EVENTS, EventStatus, Status
-from streamweave_lab.status.ending import ENDED, KILLED, ended_text, ending, failure_of
+from streamweave_lab.status.ending import ENDED, KILLED, ended_text, ending, failed_at, failure_of
 from streamweave_lab.status.findings import edit_findings
 from streamweave_lab.status.run_end import RunEnd
 
@@ -104,6 +105,8 @@ class KeptRun:
         else:
             word, tone = "Lost", "lost"
             sentence = sentence or f"went away without saying how it ended; it was last heard of at {instant(int(at))}"
+        for file, _, _ in failed_at(last):  # the file name of a notebook's cell tells the user nothing
+            sentence = sentence.replace(file, cell_name(file) or file)
         failure = failure_of(last) if last.state == "failed" else None
         return ShownEnd(
             word=word,

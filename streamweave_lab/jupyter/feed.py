@@ -237,6 +237,16 @@ class Feed:
             self._edition += 1
         return has_more
 
+    def runs(self) -> list[KeptRun]:
+        """Return the earlier runs and this one, oldest first."""
+        return [*self.earlier, *([KeptRun(self._last_reported, self.history)] if self._last_reported else [])]
+
+    def take_earlier(self, runs: list[KeptRun]) -> None:
+        """Make these the runs before this one, as far as they fit."""
+        self.earlier = within_limits(runs)
+        self.left_out += len(runs) - len(self.earlier)
+        self._edition += 1
+
     def take_record(self, past: Past) -> Status:
         """Show these runs, to which nothing will be added. Return the last Status of the newest."""
         *earlier, newest = map(KeptRun.from_record, past.runs)
@@ -278,10 +288,7 @@ class Feed:
 
     def _begin_new_run(self) -> None:
         """Keep the run among the earlier ones, because its process was restarted and has a new run."""
-        if self._last_reported is not None:
-            runs = [*self.earlier, KeptRun(self._last_reported, self.history)]
-            self.earlier = within_limits(runs)
-            self.left_out += len(runs) - len(self.earlier)
+        self.take_earlier(self.runs())
         self.history = History()
         self._meter = ProgressMeter()
         self._last_reported = None
@@ -290,7 +297,6 @@ class Feed:
         self._is_over = False
         self._kept_at = -inf
         self._shards.forget()
-        self._edition += 1
 
     def _note_status(self, status: Status) -> None:
         """Note what `_note_run` does, and what only a whole Status tells: the slots and edits of its nodes."""

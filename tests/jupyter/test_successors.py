@@ -166,3 +166,24 @@ async def test_a_console_goes_on_with_a_run_that_resumes_but_not_with_one_that_b
     await asyncio.sleep(0)
     assert console.status().started_at == second.status().started_at
     await third.stop()
+
+
+@pytest.mark.parametrize("has_store", [False, True])
+@on_a_loop
+async def test_views_of_a_failed_run_go_on_and_a_new_console_has_its_past(has_store: bool, tmp_path: Path) -> None:
+    options = {"resume": True, "store": sw.SqliteStore(tmp_path / "state.db") if has_store else None}
+    scale = sw.Map("scale", lambda n: {"x": n, "y": [0, 1][n]})
+    first = sw.Graph("edited", UpTo("numbers", 4) >> scale >> sw.Collect("out")).start(**options)
+    await first.over()
+    views, console = Views(first), sw.console(first)  # all are made after the failure
+    console._handle_custom_msg({"do": "see", "page": "p", "visible": True}, [])
+    await views.show([0, 1], ended=True)
+    assert console.get_state()["present"]["summary"]["failure"]["item"] == "2"
+
+    second = await start(4, 10, **options)
+    await views.show([0, 1, 20, 30], ended=False)
+    await until(lambda: console.status().state == "running")
+    for each in (console, sw.console(second)):
+        present = each.get_state()["present"]
+        assert ([run["word"] for run in present["earlier"]], present["summary"]["failure"]) == (["Failed"], None)
+    await second.stop()

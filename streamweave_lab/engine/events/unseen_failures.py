@@ -101,8 +101,7 @@ def _failure_lines(run: BaseRun, failure: RunFailedError) -> list[str]:
         return lines
     lines += [f"  {line}\n    {line.code}" for line in told.lines]
     lines += [f"State: {told.kept}"] if told.kept else []
-    for way in told.ways:
-        is_short = way.code.count("\n") < _MAX_CODE_LINES
-        code = indent(way.code, "    ") if is_short else "    (end a cell with the run: its console has the code)"
-        lines.append(f"{way.title}. {way.text}\n{code}")
-    return lines
+    short = [way for way in told.ways if way.code.count("\n") < _MAX_CODE_LINES]
+    if titles := [way.title for way in told.ways if way not in short]:
+        lines.append(f"End a cell with the run. Its console has the code for: {'; '.join(titles)}.")
+    return lines + [f"{way.title}. {way.text}\n{indent(way.code, '    ')}" for way in short]

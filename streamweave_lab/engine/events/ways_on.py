@@ -137,6 +137,8 @@ def _correcting(code: StartLines, line: OwnLine | None, cell: str) -> tuple[str,
         return "Remove the cause, in this code or outside it. Then run this.", drawn
     if not line.source.startswith("cell ["):
         return f"Correct {line.source}, and import it again with importlib.reload. Then run this.", drawn
+    if drawn in cell:
+        return f"Correct {line.source}, and run it again. It has this start already.", drawn
     if starts_a_run(cell):
         return f"Put this in place of the start in {line.source}. Correct that cell, and run it again.", drawn
     return f"Correct {line.source}, and run it again. Then run this, so that the graph has the new code.", drawn

@@ -43,10 +43,10 @@ def source_of(file: str) -> Source:
     """Return the source that has this file name in code. It has no lines if they cannot be found."""
     if file in SENT:
         return SENT[file]
-    return Source(_cell_name(file) or Path(file).name, linecache.getlines(file))
+    return Source(cell_name(file) or Path(file).name, linecache.getlines(file))
 
 
-def _cell_name(file: str) -> str | None:
+def cell_name(file: str) -> str | None:
     """Return a name such as "cell [3]" if IPython has compiled a cell under this file name; else None."""
     compiler = getattr(running_shell(), "compile", None)
     format_code_name = getattr(compiler, "format_code_name", None)
