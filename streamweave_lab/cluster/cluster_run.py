@@ -125,7 +125,7 @@ class ClusterRun(BaseRun):
 
     async def _live(self) -> None:
         """Run the coordinator to its end. If this run could not start, the one that it was to replace continues."""
-        await self._cluster.live(make_room=self._end_earlier_runs)
+        await self._cluster.live(make_room=self._end_earlier_runs, begin_with=self.changes.begin_with)
         earlier = next((each for each in self._earlier_runs() if not each.settled), None)
         if earlier is not None:
             registry.put_back(self, earlier)  # the name stands for the earlier run again
@@ -251,7 +251,8 @@ class ClusterRun(BaseRun):
         began = SYSTEM_CLOCK.now()
         self._cluster.want("stop", seconds=0.0)
         await self.over()
-        return Stopped(SYSTEM_CLOCK.now() - began, self.dropped, self._cluster.events.replaced_by, self.status().losses)
+        losses = self.status().own_losses
+        return Stopped(SYSTEM_CLOCK.now() - began, self.dropped, self._cluster.events.replaced_by, losses)
 
     @on_own_loop
     async def checkpoint(self) -> Checkpointed:

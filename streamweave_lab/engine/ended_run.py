@@ -67,6 +67,13 @@ class EndedRun(AnyRun):
             f"keep it in a variable, as in run = graph.start()"
         )
 
+    def trace(self, **_: Any) -> NoReturn:
+        """Raises: StreamweaveError, because the configuration is gone."""
+        raise StreamweaveError(
+            f"run {self.name!r} cannot be traced: its settings were released because nothing referred to it any more; "
+            f"keep it in a variable, as in run = graph.start()"
+        )
+
     def observe(self, observer: Callable[[EventStatus], None]) -> Callable[[], None]:
         """Do nothing, because no event will follow."""
         return lambda: None
@@ -84,11 +91,11 @@ class EndedRun(AnyRun):
     async def drain(self, timeout: Duration = 0.0) -> Drained:
         """Return what the run dropped at its end, as the report of a drain."""
         has_failed = self.failure is not None
-        return drained_after_end(self.dropped, self.last_status.losses, self.replaced_by, has_failed=has_failed)
+        return drained_after_end(self.dropped, self.last_status.own_losses, self.replaced_by, has_failed=has_failed)
 
     async def stop(self) -> Stopped:
         """Return what the run dropped at its end, as the report of a stop."""
-        return Stopped(0.0, self.dropped, self.replaced_by, self.last_status.losses)
+        return Stopped(0.0, self.dropped, self.replaced_by, self.last_status.own_losses)
 
     def ask(self, verb: Verb, /, *_args: Any, **_kwargs: Any) -> Future[Any]:
         """Return a finished future: the report for "drain" and "stop", and an IllegalMoveError for other verbs.

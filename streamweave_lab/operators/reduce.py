@@ -151,6 +151,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
             multiplies=False,
             lineage="running",
             changes_in_place=self._fold.changes_in_place if self._fold else can_change(self._initial),
+            initials=lambda: {"initial=": self._fold or self._initial},
         )
 
     def _bind(self, config: Any) -> Callable[..., Any]:

@@ -90,7 +90,7 @@ class HandOver(Replacing):
         has_failed = self._cut is None or self._cut.reason != "suspend" or self._goes_back
         if self._printed_line and not has_failed:
             return replace(resume, changed=self._printed_line)
-        line = what_changed(self.graph, resume.kept, resume.gone)
+        line = resume.with_settings(what_changed(self.graph, resume.kept, resume.gone))
         return replace(resume, changed=f"goes back, because {self._goes_back}; {line}" if self._goes_back else line)
 
     def after_begin(self, run: LocalRun) -> None:
@@ -136,7 +136,7 @@ class HandOver(Replacing):
     def _describe_changes(self, trial: Resume, positions: Mapping[str, int]) -> str:
         """Return the line for the cell, with the `positions` at which the sources have really stopped."""
         kept = {name: replace(each, position=positions.get(name)) for name, each in trial.kept.items()}
-        return what_changed(self.graph, kept, trial.gone)
+        return trial.with_settings(what_changed(self.graph, kept, trial.gone))
 
     # --- Ending the earlier run ---
 
