@@ -16,10 +16,12 @@ import asyncio
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from weakref import WeakKeyDictionary
 
 import traitlets
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.readings.build_status import read_summary
 from streamweave_lab.engine.readings.frame_numbers import NumberReader
@@ -47,6 +49,7 @@ if TYPE_CHECKING:
 
     from streamweave_lab.engine.execution import Execution
     from streamweave_lab.engine.protocol import Run
+    from streamweave_lab.jupyter.earlier_runs import KeptRun
     from streamweave_lab.status.document import Status
 
 
@@ -72,6 +75,10 @@ _SERVICES_WITH_FEED: tuple[Callable[..., Service], ...] = (Adviser, Reports)
 
 _SETTLE_POLL_SECONDS = 0.02
 """How often an ended run is asked whether it has settled, that is, whether its final Status is ready."""
+
+
+_RUNS_BEFORE: WeakKeyDictionary[Run, list[KeptRun]] = WeakKeyDictionary()
+"""By successor, what the console of the run before it has seen. A cell that runs again makes a new console."""
 
 
 class _PastRequest(NamedTuple):
@@ -131,6 +138,9 @@ class Console(BaseWidget):
         status = run.status()
         self._last_status = status
         self._feed = run._feed if isinstance(run, OpenedRecord) else Feed()  # a recorded run brings its history
+        if not self._feed.recorded:
+            self._feed.failure = failure_help(run, status)
+        self._take_runs_before(run)
         self._fetching: asyncio.Task[None] | None = None
         self._last_past_request: _PastRequest | None = None
         self._edits: Mapping[str, str] = {}
@@ -140,7 +150,9 @@ class Console(BaseWidget):
         self._has_moved_on = False
         """Whether it shows a successor of the run that it was made for."""
         self._timer: asyncio.TimerHandle | None = None
-        """The next read. It is None until a page has shown the console, and never again after that."""
+        """The next read. It is None until a page has shown the console of an active run, and never again after that."""
+        self._was_shown = False
+        """Whether a page has shown the console, perhaps only after the end of its run."""
         self._loop = _loop_for(run)
         self._text = f"<console of run {run.name!r}>"
         super().__init__(topology=frames.topology(status, getattr(run, "url", None)), **self._feed.everything(status))
@@ -163,7 +175,7 @@ class Console(BaseWidget):
         self._services += [make(run, self._loop, self._send_to_pages, self._feed) for make in _SERVICES_WITH_FEED]
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, Any], dict[str, Any]]:
-        data: dict[str, Any] = {"text/plain": repr(self), "text/html": static_view(self.status())}
+        data: dict[str, Any] = {"text/plain": repr(self), "text/html": static_view(self.status(), self._feed.failure)}
         data[WIDGET] = {"version_major": 2, "version_minor": 0, "model_id": self.model_id}
         return data, {}
 
@@ -200,6 +212,7 @@ class Console(BaseWidget):
 
     def _on_visible(self, page: str, visible: bool, nodes: Iterable[str]) -> None:
         """Note whether a page shows the console, and send everything if it is the first one to watch."""
+        self._was_shown = True
         is_first_viewer = self._feed.viewers.note(page, visible, SYSTEM_CLOCK.now(), nodes)
         if self._loop is not None and self._run is not None and (is_first_viewer or self._timer is None):
             self._loop.call_soon_threadsafe(self._send_everything)
@@ -230,6 +243,8 @@ class Console(BaseWidget):
             return
         now = SYSTEM_CLOCK.now()
         with self._report_errors():
+            if self._take_runs_before(self._run):
+                self._send_present()
             number_reader = self._number_reader
             if number_reader is not None and not self._needs_whole_status(number_reader.run):
                 summary = read_summary(number_reader.run)  # quicker than a whole Status
@@ -245,6 +260,13 @@ class Console(BaseWidget):
             self._send_changes(next_message, now)
             self._fetch_past_once(self._run, status)
         self._timer = self._loop.call_later(self._feed.interval(now), self._read)
+
+    def _take_runs_before(self, run: Run) -> bool:
+        """Add the past that another console has left for `run`, unless this one has a past. Return whether it did."""
+        runs = None if self._feed.earlier else _RUNS_BEFORE.get(run)
+        if runs:
+            self._feed.take_earlier(runs)
+        return bool(runs)
 
     def _needs_whole_status(self, run: Execution) -> bool:
         """Return whether nodes were edited since the last call, or may have other slots. A summary does not tell."""
@@ -285,17 +307,20 @@ class Console(BaseWidget):
         soon_on(self._loop, self._show_successor, run)
 
     def _show_successor(self, run: LocalRun) -> None:
-        """Switch to a successor, unless no page has ever shown the console, or its output was cleared."""
-        if self._loop is None or self._timer is None or self._is_dismissed:
+        """Leave the past to a successor, and switch to it unless the output was cleared. Only if a page has looked."""
+        if self._loop is None or not self._was_shown:
             return
         if self._run is not None:  # the end of the run before is shown first
             self._loop.call_later(_SETTLE_POLL_SECONDS, self._show_successor, run)
             return
-        self._has_moved_on = True
-        self._switch_to(run)
+        _RUNS_BEFORE[run] = self._feed.runs()
+        if not self._is_dismissed:
+            self._has_moved_on = True
+            self._switch_to(run)
 
     def _switch_to(self, run: Run) -> None:
         """Show `run` in place of the one that has ended."""
+        self._feed.failure = None
         self._connect_to(run)
         run.on_end(self._on_end)
         self._send_everything()
@@ -333,10 +358,11 @@ class Console(BaseWidget):
             self._loop.call_later(_SETTLE_POLL_SECONDS, self._show_end)
             return
         self._last_status = self._run.status()
+        self._feed.failure = failure_help(self._run, self._last_status)
+        self._take_runs_before(self._run)
         now = SYSTEM_CLOCK.now()
         self._send_changes(partial(self._feed.next_message, self._last_status, now), now)
-        was_shown = self._timer is not None
-        if was_shown and (coming := next_run(self._run, self._last_status)) is not None:
+        if self._was_shown and (coming := next_run(self._run, self._last_status)) is not None:
             self._start_fetch(self._show_next_process(coming))
         self._release()
         whole = self._feed.everything(self._last_status)

@@ -21,6 +21,7 @@ from dataclasses import asdict
 from math import inf
 from typing import Any
 
+from streamweave_lab.engine.events.ways_on import FailureHelp
 from streamweave_lab.engine.readings.frame_numbers import Numbers
 from streamweave_lab.engine.readings.summary import Summary, summary_of
 from streamweave_lab.jupyter.earlier_runs import KeptRun, ShownEnd, add_past, within_limits
@@ -121,6 +122,8 @@ class Feed:
         """How the run ended, if the feed shows a record and no live run."""
         self.advice: list[dict[str, Any]] = []
         """The rows of advice that the pages have. `panels/advice.py` keeps and sends them."""
+        self.failure: FailureHelp | None = None
+        """What the pages show once the run has failed. The console sets it."""
         self._edition = 0
         self._sent_edition = 0
         self._last_reported: Status | None = None
@@ -234,6 +237,16 @@ class Feed:
             self._edition += 1
         return has_more
 
+    def runs(self) -> list[KeptRun]:
+        """Return the earlier runs and this one, oldest first."""
+        return [*self.earlier, *([KeptRun(self._last_reported, self.history)] if self._last_reported else [])]
+
+    def take_earlier(self, runs: list[KeptRun]) -> None:
+        """Make these the runs before this one, as far as they fit."""
+        self.earlier = within_limits(runs)
+        self.left_out += len(runs) - len(self.earlier)
+        self._edition += 1
+
     def take_record(self, past: Past) -> Status:
         """Show these runs, to which nothing will be added. Return the last Status of the newest."""
         *earlier, newest = map(KeptRun.from_record, past.runs)
@@ -275,10 +288,7 @@ class Feed:
 
     def _begin_new_run(self) -> None:
         """Keep the run among the earlier ones, because its process was restarted and has a new run."""
-        if self._last_reported is not None:
-            runs = [*self.earlier, KeptRun(self._last_reported, self.history)]
-            self.earlier = within_limits(runs)
-            self.left_out += len(runs) - len(self.earlier)
+        self.take_earlier(self.runs())
         self.history = History()
         self._meter = ProgressMeter()
         self._last_reported = None
@@ -287,7 +297,6 @@ class Feed:
         self._is_over = False
         self._kept_at = -inf
         self._shards.forget()
-        self._edition += 1
 
     def _note_status(self, status: Status) -> None:
         """Note what `_note_run` does, and what only a whole Status tells: the slots and edits of its nodes."""
@@ -337,7 +346,8 @@ class Feed:
             self._last_change, self._changed_at = change, now
 
     def _summary_message(self, summary: Summary) -> dict[str, Any]:
-        return {**summary_message(summary), "resumed": self._resumed_at, "slots": self._slots, "edited": self._edited}
+        own = {"resumed": self._resumed_at, "slots": self._slots, "edited": self._edited}
+        return {**summary_message(summary), **own, "failure": self.failure and asdict(self.failure)}
 
     def _changes_besides_numbers(self, summary: Summary) -> dict[str, Any]:
         """Return everything besides numbers that has changed since the last frame."""
