@@ -255,8 +255,9 @@ class Graph(OwnNames):
           its path or URL, as on the command line: "state.db", the folder "state/", "postgresql://…" or "s3://…".
         - `resume=True` continues from the newest checkpoint in `store`, or begins anew if there is none. Without a
           store it takes over the open windows, totals, results and source positions of the run of this name that still
-          works here. A number names a checkpoint by its id, and a text a savepoint; `rehearse` says what going back to
-          one does to the output. Ids begin at 1: 0 and None begin anew, as False does.
+          works here. After a failure it continues at the item that failed. Losses and the values of `configure` and
+          `tune` continue too. A number names a checkpoint by its id, and a text a savepoint; `rehearse` says what going
+          back to one does to the output. Ids begin at 1: 0 and None begin anew, as False does.
         - `allow_changed=True` also accepts new and removed sources, sinks and nodes with state. New nodes then begin
           empty, and discarded state is listed in `Status.losses`.
         - `at_end="suspend"` leaves windows open when the sources have ended, so that a later run which resumes can add

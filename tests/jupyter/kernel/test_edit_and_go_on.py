@@ -28,7 +28,13 @@ def gross(n):
     {slip}
     return {{"room": Room("abc"[n % 3]), "cents": n * {factor}}}
 """
-SLIPS = {"": "pass", "typo": "nn + 1", "endless": "print('stuck', flush=True)\n    while True: pass"}
+SLIPS = {
+    "": "pass",
+    "typo": "nn + 1",
+    "endless": "print('stuck', flush=True)\n    while True: pass",
+    "bad item": "1 / (n % 37 - 36)",
+    "endless item": "if n % 37 == 36:\n        print('stuck', flush=True)\n        while True: pass",
+}
 CLASS = """
 class Numbered(sw.Step):
     def opened(self):
@@ -75,6 +81,8 @@ class Person:
         self.typed = self.drawn = Code()
         self.cuts: list[tuple[int, Code]] = []
         self.is_working = self.is_drained = self.was_told_of_split_keys = False
+        self.failed_at: int | None = None
+        """The item at which a failed run has kept its state."""
         self.moves: list[str] = []
         for cell in (ROOM, self.function(), CLASS.format(bonus=0)):
             self.cell(cell)
@@ -131,13 +139,22 @@ class Person:
         if (shown := self.start("resume=True")) is not None:
             shown += self.cell("await run.execution.over()") + self.cell("pass")
             assert shown.count("NameError") == 1, shown
+            self.note_the_failure()
         self.edit_the_function()
 
-    def start_with_an_endless_function(self) -> None:
-        self.edit_the_function("endless")
+    def start_with_an_endless_function(self, slip: str = "endless") -> None:
+        self.edit_the_function(slip)
         if self.start("resume=True", then="await run.done()") is not None:
-            assert "failed gross" in self.cell("print(run.status().state, run.failure.node)")
+            self.note_the_failure()
         self.edit_the_function()
+
+    def fail_at_a_later_item_and_continue(self) -> None:
+        self.start_with_an_endless_function(self.dice.choice(["bad item", "endless item"]))
+        self.start_with_resume()
+
+    def note_the_failure(self) -> None:
+        assert "failed gross ()" in self.cell("print(run.status().state, run.failure.node, run.status().losses)")
+        self.failed_at = int(self.cell("print(run.failure.item)"))
 
     def interrupt_a_cell_that_waits(self) -> None:
         # Short sleeps, because ipykernel notices an interrupt only when something wakes its loop.
@@ -164,6 +181,7 @@ class Person:
         *(run_a_cell_again, define_the_keys_class_again, edit_the_function, edit_the_class, edit_the_window),
         *(make_a_syntax_error, start_with_a_typo, start_with_an_endless_function, interrupt_a_cell_that_waits),
         *(start_with_resume, start_without_resume, start_the_graph_as_it_was_drawn, drain),
+        fail_at_a_later_item_and_continue,
     )
 
     def start(self, options: str, *, draws: bool = True, then: str = "await run.started()") -> str | None:
@@ -171,7 +189,7 @@ class Person:
         if draws:
             self.drawn = self.typed
             assert self.cell(DRAW.format(size=self.typed.size)) == ""
-        code, continues = self.drawn, bool(options) and self.is_working
+        code, continues = self.drawn, bool(options) and (self.is_working or self.failed_at is not None)
         shown = self.cell(f"run = graph.start({options})\n{then}", interrupt_after="stuck")
         if continues and code.size != self.cuts[-1][1].size:
             assert "StateError: sums: its saved windows have the size" in shown
@@ -179,15 +197,20 @@ class Person:
         if continues:
             was = self.cuts[-1][1]
             assert shown.count("continues at") == 1, shown
-            (first,) = re.findall(r"continues at item ([\d,]+) of rows", shown)
+            if self.failed_at is None:
+                (first,) = re.findall(r"continues at item ([\d,]+) of rows", shown)
+            else:
+                assert "continues at the item that failed in gross" in shown
+                first = str(self.failed_at)
             edited = {"gross": code.factor != was.factor, "numbered": code.bonus != was.bonus}
             named = re.findall(r"new code: ([^;]*)", shown)
             assert named == ([", ".join(filter(edited.get, edited))] if any(edited.values()) else []), shown
             self.cuts.append((int(first.replace(",", "")), code))
         else:
-            assert ("begins anew" in shown) == bool(options), shown
+            assert ("begins anew, because" in shown) == bool(options), shown
+            assert ("that the failed run had kept" in shown) == (self.failed_at is not None), shown
             self.cuts, self.was_told_of_split_keys = [(0, code)], False
-        self.is_working, self.is_drained = not code.slip, False
+        self.is_working, self.is_drained, self.failed_at = not code.slip, False, None
         return shown
 
     # --- The judge ---
