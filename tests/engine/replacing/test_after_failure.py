@@ -215,7 +215,7 @@ def test_workers_continue_from_the_checkpoint_of_a_failure(tmp_path):
         return sw.Graph("g", sw.Replay("rows", range(100), time=float) >> tens >> sw.Collect("out"))
 
     async def main():
-        await failed(graph(lambda total: total + 0 // (total - 220)), store=tmp_path / "state.db")
+        await failed(graph(lambda total: total + 0 // (total - 20)), store=tmp_path / "state.db")
         return (await finished(graph(int), store=tmp_path / "state.db", workers=1, shards=2))["out"].items
 
     expected = [sum(range(start + key, start + 10, 2)) for start in range(0, 100, 10) for key in (0, 1)]
