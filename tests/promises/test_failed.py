@@ -21,4 +21,4 @@ def test_a_stored_failure_continues_where_it_failed(version, place, tmp_path, mo
             panes[row["t"] // 2].append(row["n"])
     assert run["all"].items == list(panes.values())
     assert run.config.least == CHANGED
-    assert 0 < run.status().node("pairs").items_in["in"] < len(ROWS) - 20
+    assert run.status().node("rows").items_out["out"] == 0

@@ -6,7 +6,7 @@ Run it with the code of that version, as `write_stored` says: `python -m tests.p
 
 import asyncio
 import sys
-from contextlib import closing
+from contextlib import closing, suppress
 
 import streamweave_lab as sw
 from tests.promises.write_jobs import packing
@@ -34,15 +34,15 @@ def graph_of(fails_at=None, every=None):
     return sw.Graph("failed", rows >> valid >> sw.Map("checked", checked) >> pairs >> sw.Collect("all"))
 
 
-async def leave(store, place):
+async def change_the_setting(store):
     run = graph_of(every=3600).start(store=store)  # only the first row comes at once
     assert (await run.configure(least=CHANGED)).applied
     await run.suspend()
-    await graph_of(fails_at=place).start(store=store, resume=True).execution.over()
 
 
 if __name__ == "__main__":
     with packing(sys.argv[1], "failed"):
         for place in PLACES:
-            with closing(sw.SqliteStore(f"{place}.db")) as store:
-                asyncio.run(leave(store, place))
+            with closing(sw.SqliteStore(f"{place}.db")) as store, suppress(sw.errors.RunFailedError):
+                asyncio.run(change_the_setting(store))
+                graph_of(fails_at=place).run_to_end(store=store, resume=True)
