@@ -114,6 +114,48 @@ def test_an_interrupt_ends_an_endless_function_and_the_kernel_lives(kernel: Kern
     assert "failed in node 'loop'" in kernel.cell("await run.over()\nprint(run.failure)").printed
 
 
+STUCK_ONCE = """
+is_stuck = True
+
+def value(n):
+    return endless(n) if is_stuck and n == 3000 else n
+
+async def awaited(n):
+    return value(n)
+
+class Totals(sw.KeyedStep):
+    total = sw.PerKey(0)
+
+    def on_item(self, n):
+        self.total += value(n)
+        self.emit(self.out, self.total)
+
+def summed(step):
+    return sw.Graph("sums", sw.Replay("numbers", range(5000), time=float) >> sw.Map("same", abs) >> step >> sw.Collect("out"))
+"""
+
+
+@pytest.mark.parametrize(
+    ("step", "expected"),
+    [
+        ("sw.Map('step', value)", "range(5000)"),
+        ("sw.MapAsync('step', awaited, concurrency=4)", "range(5000)"),
+        ("sw.Reduce('step', lambda total, n: total + value(n), initial=0)", "accumulate(range(5000))"),
+        ("Totals('step', key=lambda n: 0)", "accumulate(range(5000))"),
+        ("sw.Window('step', sw.sum(value), sw.Tumbling(seconds=5000))", "[(None, 0, 5000, sum(range(5000)))]"),
+    ],
+)
+def test_a_resume_continues_at_the_item_that_was_interrupted(kernel: Kernel, step: str, expected: str) -> None:
+    kernel.cell(f"from itertools import accumulate\n{STUCK_ONCE}")
+    kernel.client.execute(f"run = summed({step}).start()", stop_on_error=False)
+    next_print(kernel, "stuck")
+    kernel.manager.interrupt_kernel()
+    assert kernel.cell("await run.over()\nprint(run.failure.item)").printed.endswith("3000\n")
+    kernel.cell(f"is_stuck = False\nrun = summed({step}).start(resume=True)\nawait run.done()")
+    counts = "run.status().node('step').items_in['in'] < 2010"
+    assert kernel.cell(f"print(run['out'].items == list({expected}), {counts})").printed == "True True\n"
+
+
 def test_an_interrupt_ends_a_start_whose_node_never_opens_in_a_cell_that_awaits(kernel: Kernel) -> None:
     kernel.cell("class Shut(sw.Map):\n    def opened(self): endless(0)")
     kernel.client.execute("await drawn(Shut('loop', abs)).start().done()", stop_on_error=False)
