@@ -29,6 +29,7 @@ from streamweave_lab.engine.replacing.earlier_state import earlier_state, going_
 from streamweave_lab.engine.replacing.live_state import note_output_places
 from streamweave_lab.engine.replacing.succession import Left
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.showing import how_many, some_of
 
@@ -119,16 +120,19 @@ def _check_for_half_done_items(run: Execution, cut: Cut) -> None:
     for name, runner in run.core.by_name.items():
         if cut.snapshots[name].state is not None and (warning := _half_done(run, runner)):
             if run.checkpoints is not None and not earlier_state(run).harm:
-                raise _NotKeptError(f"{name} may have changed its state before it raised")
+                raise _NotKeptError(f"{name} may have changed its state for an item that is not done")
             run.events.add("data.item_half_done", warning, level="warning", node=name)
 
 
 def _half_done(run: Execution, runner: NodeRunner) -> str:
-    """Return a warning if the node has failed in code that can change its state; otherwise ""."""
+    """Return a warning if the node has failed or was cut off in code that can change its state; otherwise ""."""
     node, failure = runner.node, runner.stopped_at
     has_state_of_users = runner.facts.changes_in_place or (has_own_code(node) and not runner.works_apart)
-    if failure is None or not runner.ins or not has_state_of_users:
+    if not runner.ins or not has_state_of_users:
         return ""
+    if failure is None:
+        is_cut_off = any(isinstance(entry, Batch) for _, entry in runner.in_progress())
+        return f"{node.name} may have changed its state in calls that a resume repeats" if is_cut_off else ""
     if runner.stopper.is_inside and runner.facts.lineage == "windows":  # only the making of a result has failed
         return ""
     shown, port = run.events.texts.item, runner.reading

@@ -315,6 +315,32 @@ def test_with_a_store_such_a_node_goes_back_to_the_last_checkpoint(tmp_path):
     assert run["out"].items == list(range(1, 101))
 
 
+def test_so_does_an_async_node_with_state_whose_calls_the_failure_of_another_node_cuts_off(tmp_path):
+    class Numbering(sw.Step):
+        awaits, concurrency = True, 4
+
+        def opened(self):
+            self.seen = 0
+
+        async def work(self, n):
+            self.seen = number = self.seen + 1
+            await asyncio.sleep(n)
+            return number - 1
+
+        def snapshot(self):
+            return self.seen
+
+        def restore(self, state):
+            self.seen = state
+
+    async def main():
+        await failed(totals(Numbering("numbering"), sw.Map("m", fails_at_40)), store=tmp_path / "state.db")
+        run = await finished(totals(Numbering("numbering"), sw.Map("m", int)), store=tmp_path / "state.db")
+        assert run["out"].items == TOTALS
+
+    run_virtual(main())
+
+
 def test_items_that_the_store_cannot_encode_are_read_again(tmp_path):
     def graph(f):
         return totals(sw.Map("wrap", lambda n: lambda: n), sw.Map("m", lambda wrapped: f(wrapped())))
