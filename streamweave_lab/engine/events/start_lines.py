@@ -123,6 +123,8 @@ class StartLines:
         if graph is None:  # with a variable, the lines for the next failure can draw this graph too
             graph = _unused("graph", self._variables)
             lines += f"{graph} = {self._started_expression() or self.graph}\n"
+        elif not self._resumes and self._started_expression() == graph:  # a source may be used up, as a generator is
+            lines = (self.drawn_again("") or "").removesuffix(self.start(graph))
         sink, addition = None, f'supervise={{{node}: "skip"}}'
         if "error" in self._run.graph[self._node].outputs:
             sink = _unused("set_aside", self._run.graph.nodes)

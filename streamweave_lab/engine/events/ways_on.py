@@ -131,7 +131,7 @@ def _correcting(code: StartLines, line: OwnLine | None, cell: str) -> tuple[str,
     """Return how to continue after a correction: the text and the code."""
     drawn = code.drawn_again(cell)
     if drawn is None:
-        text = f"Correct the cause, and draw the graph again. Then run this, with the new graph as {code.graph}."
+        text = f"Correct the cause. If you change code, draw the graph again, and start it in place of {code.graph}."
         return text, code.start(code.graph)
     if line is None:
         return "Remove the cause, in this code or outside it. Then run this.", drawn

@@ -108,6 +108,12 @@ def test_an_interrupted_call_is_no_fault_of_its_item_and_is_continued(kernel: Ke
     assert results(kernel, RIGHT, told["Correct"]["code"]) == "[9, 9, 9, 9, 0, 6]"
 
 
+def test_if_nothing_is_kept_the_code_makes_the_source_again_and_starts_anew(kernel: Kernel) -> None:
+    told = offered(kernel, WRONG, f"shop = {DRAWN.replace('rows)', '(row for row in rows))')}\nmine = shop.start()")
+    assert "resume" not in json.dumps(told["ways"])
+    assert results(kernel, told["Set"]["code"]) == "[1, 2, 4, 6]"
+
+
 def test_a_start_inside_a_function_or_without_variables_has_code_that_works(kernel: Kernel) -> None:
     run = 'sw.runs()["shop"]'
     told = offered(kernel, WRONG, f"def go():\n    return {DRAWN}.start()\n_kept = go()", run=run)
