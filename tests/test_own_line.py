@@ -25,6 +25,11 @@ from streamweave_lab.tracebacks.frames import failing_call, without_own_frames
 from streamweave_lab.tracebacks.own_line import end_of, frames_in
 
 
+@pytest.fixture(autouse=True)
+def started_from_a_file(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "argv", ["pytest"])  # the workers of xdist are started with -c
+
+
 @dataclass(frozen=True)
 class Frozen:
     n: int

@@ -64,7 +64,7 @@ from streamweave_lab.engine.readings.diagnosis import Estimates
 from streamweave_lab.engine.readings.read_losses import read_losses
 from streamweave_lab.engine.readings.read_progress import ProgressReader
 from streamweave_lab.engine.readings.read_servers import Outside
-from streamweave_lab.engine.replacing.succession import Succession
+from streamweave_lab.engine.replacing.succession import Left, Succession
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.engine.starting.resume_events import announce_resume, warn_of_inherited_state
 from streamweave_lab.errors import AbandonedError, ConfigError, RunFailedError, StateError, user_failure
@@ -170,8 +170,8 @@ class Execution:
         """Knows the run that continues from the state of this one."""
         self.keeps_work: Callable[[Execution, Callable[[Kept], None]], None] | None = None
         """Keeps the state when the run fails, and then calls its second argument. None if no run could use it."""
-        self.taken_over: Any = None
-        """The Cut that an earlier run has handed over in memory. A failed run may have to go back to it."""
+        self.taken_over: Left | None = None
+        """What an earlier run has handed over in memory. A failed run may have to go back to it."""
         self.kept: Kept | None = None
         """What a failed run has kept for a resume."""
         self._end_as_failed: Callable[[Kept | None], None] | None = None
@@ -224,7 +224,7 @@ class Execution:
             self.checkpointer.begin()
 
     def _open_nodes(self) -> None:
-        if self.resume_from is None:
+        if self.resume_from is None or not self.resume_from.kept:
             self.renew_first_values()
             open_nodes(self.core, self.config, {})
         else:
@@ -399,6 +399,8 @@ class Execution:
             if not self._is_ending_or_over:
                 self.kept = kept
                 self.failure = explain_failure(self, node, item, error, why)
+                if kept is not None and kept.code != "nothing":
+                    self.failure.add_note(kept.message)
                 self.end(State.FAILED, partial(add_failure_events, self, node, item, error))
 
         if self.keeps_work is None or not core.sources_open or issubclass(type(error), AbandonedError):

@@ -33,6 +33,7 @@ T = TypeVar("T")
 
 _IDLE_POLL_SECONDS = 60.0
 """Seconds between polls of an empty queue. A put ends the wait."""
+_CLOSED = "it was closed"
 
 
 class Queue(Source[T]):
@@ -45,8 +46,9 @@ class Queue(Source[T]):
 
     Items may be put before the first start. After that they go to the newest run of the graph, and are refused once
     that run is ending. A drain processes the items that wait, and a checkpoint or suspend saves them; saved items come
-    first after the resume. A stop, a failure or the timeout of a drain counts them in `run.dropped`. A crash loses the
-    items that were put after the last checkpoint.
+    first after the resume. So does a failure at an item, after which a closed queue stays closed. A stop, another
+    failure or the timeout of a drain counts them in `run.dropped`. A crash loses the items that were put after the last
+    checkpoint.
 
     A Queue feeds one graph at a time, in this process; it does not run on workers.
 
@@ -55,6 +57,9 @@ class Queue(Source[T]):
 
     makes_lists = True
     """Tells the engine that `poll` returns new lists, which it need not copy."""
+
+    _stays_closed = False
+    """Whether it was closed before its run failed, so that the run which continues must end too."""
 
     def __init__(
         self,
@@ -97,7 +102,7 @@ class Queue(Source[T]):
 
     def close(self) -> None:
         """Accept no more items for this run, and end the source after those that wait. Safe to call twice."""
-        self._inbox.refuse(self._inbox.newest, "it was closed")
+        self._inbox.refuse(self._inbox.newest, _CLOSED)
 
     @property
     def waiting(self) -> int:
@@ -129,7 +134,7 @@ class Queue(Source[T]):
 
     def snapshot(self) -> Any:
         """Return the position and the items that wait."""
-        return {"position": self.position, "items": self._saved}
+        return {"position": self.position, "items": self._saved} | ({"closed": True} if self._stays_closed else {})
 
     def restore(self, state: Any) -> None:
         """Put the saved items before all others."""
@@ -137,6 +142,8 @@ class Queue(Source[T]):
         self._saved = state["items"]
         with self._inbox.lock:
             self._lane.items.extendleft(reversed(self._saved))
+        if state.get("closed"):
+            self._inbox.refuse(self._lane, _CLOSED)
 
     def _goes_back(self) -> bool:
         """Return False: items that were taken cannot be read again after a crash."""
@@ -195,6 +202,13 @@ class QueueRunner(SourceRunner):
                 items = []
             queue._saved = items
         super().inject(barrier)
+
+    def finish_work(self) -> None:
+        """Have the snapshot of a failed run say whether the queue was closed."""
+        if self.source._lane.refusal == _CLOSED:
+            self.source._stays_closed = True
+            if self.finished:
+                self.core.take_final_snapshot(self)
 
     def begin_again(self, kept: NodeSnapshot | None) -> None:
         """Restart after a failure. The snapshot `kept` is ignored, because the lane still has its items."""

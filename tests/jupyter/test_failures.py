@@ -131,7 +131,8 @@ class Totals(sw.KeyedStep):
         self.emit(self.out, self.total)
 
 def summed(step):
-    return sw.Graph("sums", sw.Replay("numbers", range(5000), time=float) >> sw.Map("same", abs) >> step >> sw.Collect("out"))
+    numbers = sw.Replay("numbers", range(5000), time=float)
+    return sw.Graph("sums", numbers >> sw.Map("same", abs) >> step >> sw.Collect("out"))
 """
 
 

@@ -58,6 +58,7 @@ _ALWAYS_PRINTED = (
     "checkpoint.failed",
     "record.failed",
     "run.drain_late",
+    "run.kept",
     "store.continued",
     "sink.continued",
     "sink.rows_removed",

@@ -196,6 +196,7 @@ class Turns(Protocol):
     epoch: int  # of the newest barrier that the sources have sent
     paused: bool
     halted: bool  # whether the run has failed or was stopped
+    has_kept: bool  # whether the run has failed, and its items wait for a resume
     is_whole: bool  # whether no failure has left a node in the middle of its work
     needs_final_snapshots: bool  # whether nodes take a snapshot when they end
     awaited: Barrier  # the newest barrier that does not end the run

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
-from streamweave_lab.engine.core.snapshots.carried import held_by
+from streamweave_lab.errors import user_failure
 
 
 def leftovers(
@@ -41,3 +41,11 @@ def _left_in(runner: NodeRunner, final: NodeSnapshot | None, *, unkept: bool) ->
         items += held_by(runner)
     emitted_too_late = sum(len(unsent) for unsent, _ in runner.node._emitted.values())
     return "left", items + emitted_too_late
+
+
+def held_by(runner: NodeRunner) -> int:
+    """Return how many items a node holds; 0 if it cannot say."""
+    try:
+        return max(0, int(runner.node.holds))
+    except user_failure():
+        return 0

@@ -92,6 +92,8 @@ class Core(BarrierTracker):
         self.opening: str | None = None
         """The node that is being opened."""
         self.sources_open = False
+        self.has_kept = False
+        """Whether the run has failed, and the items that are left in it wait for a resume."""
         self.when_sources_open: Callable[[], None] | None = None
         """Is called just before that, when the start can no longer be refused."""
         self.paused = False
@@ -425,12 +427,14 @@ class Core(BarrierTracker):
         if kept is None:
             self.drop_left(unkept=unkept)
             return
+        self.has_kept = True
         for runner, lost in not_kept(self.runners, kept):
             runner.drop("left", lost)
             runner.close()
 
     def drop_left(self, *, unkept: bool) -> None:
         """Close the nodes of a halted run, count the items that are left as dropped, and empty the edges."""
+        self.has_kept = False
         for runner, cause, left in leftovers(self.runners, self.final_snapshots, unkept=unkept):
             if left:
                 runner.drop(cause, left)

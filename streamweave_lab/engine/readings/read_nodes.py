@@ -137,7 +137,7 @@ class NodeReader:
             errors=runner.errors,
             late=runner.late_items,
             dropped=runner.dropped,
-            held=0 if self._has_ended else _items_held(runner),
+            held=0 if self._has_ended and not runner.core.has_kept else _items_held(runner),
             restarts=runner.restarts,
             busy_seconds=seconds[BUSY],
             blocked_seconds=seconds[BLOCKED],

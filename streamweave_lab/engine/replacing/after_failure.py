@@ -13,25 +13,29 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
+from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Any, cast
 from weakref import ref
 
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.checkpoints.writer import Cut
-from streamweave_lab.engine.core.failures.stopped_state import settle, snapshots_with_inputs
+from streamweave_lab.engine.core.failures.stopped_state import has_processed_items, settle, snapshots_with_inputs
 from streamweave_lab.engine.core.runners.base import NodeFailed
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
+from streamweave_lab.engine.core.snapshots.code_marks import code_at_the_start
 from streamweave_lab.engine.core.snapshots.unread import FAILED, waiting_items
 from streamweave_lab.engine.execution_parts import Kept
-from streamweave_lab.engine.replacing.earlier_state import earlier_state, going_back, read_since
+from streamweave_lab.engine.replacing.earlier_state import earlier_state, going_back, newest_checkpoint, read_since
 from streamweave_lab.engine.replacing.live_state import note_output_places
-from streamweave_lab.engine.replacing.succession import Left
+from streamweave_lab.engine.replacing.succession import EarlierState, Left
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import has_own_code
+from streamweave_lab.graph.walks import nodes_before
 from streamweave_lab.showing import how_many, some_of
+from streamweave_lab.tracebacks.changed_item import seems_to_have_changed
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
@@ -111,6 +115,9 @@ async def _take_cut(run: Execution) -> Cut:
     _check_whole(core)
     snapshots = snapshots_with_inputs(core)
     note_output_places(core, snapshots)
+    for name, runner in core.by_name.items():
+        if runner.stopper.has_stopped:
+            snapshots[name].marks[FAILED] = _mark_of_failure(run, runner)
     # A drain may have sent open windows already, of which the next run warns.
     return Cut(run.name, core.epoch, "drain" if run.draining else "failure", snapshots, run.config)
 
@@ -121,6 +128,12 @@ def _check_for_half_done_items(run: Execution, cut: Cut) -> None:
         if cut.snapshots[name].state is not None and (warning := _half_done(run, runner)):
             if run.checkpoints is not None and not earlier_state(run).harm:
                 raise _NotKeptError(f"{name} may have changed its state for an item that is not done")
+            run.events.add("data.item_half_done", warning, level="warning", node=name)
+        elif (failure := runner.stopped_at) is not None and seems_to_have_changed(failure.item, failure.error):
+            warning = (
+                f"{name} seems to have changed its item before it raised, and a resume gives it the changed one; "
+                f"let the code make a new item instead, as in {{**row, 'price': 0}}"
+            )
             run.events.add("data.item_half_done", warning, level="warning", node=name)
 
 
@@ -172,8 +185,14 @@ def _leave_for_next_run(run: Execution, cut: Cut | None) -> None:
     discard = None if cut is None else partial(_discard, ref(run), _contents(cut))
     if run.checkpoints is not None:
         holder.left = Left(None, run.succession, discard=discard)
-    elif cut is not None or run.taken_over is not None:
-        holder.left = Left(cut, run.succession, earlier_state(run), discard)
+        return
+    earlier = earlier_state(run)
+    before_that = run.taken_over and run.taken_over.earlier
+    if cut and before_that and any(_earlier_mark(run, runner) for runner in run.core.runners):
+        # The state that this run took over has the same item, so going back there would not help.
+        cut_before = replace(before_that.cut, config=run.config)
+        earlier = EarlierState(cut_before, before_that.repeats, before_that.harm or earlier.harm)
+    holder.left = Left(cut, run.succession, earlier, discard)
 
 
 def _discard(weak_run: ref[Execution], contents: str) -> str:
@@ -190,14 +209,29 @@ def _contents(cut: Cut) -> str:
     return " and ".join(parts) or "the positions of the sources"
 
 
+def _earlier_mark(run: Execution, runner: NodeRunner) -> dict[str, Any] | None:
+    """Return the mark of the earlier failure if a node has stopped at the same item again; otherwise None."""
+    resumed = run.resume_from and run.resume_from.kept.get(runner.node.name)
+    if not resumed or not runner.stopper.has_stopped or not runner.ins or has_processed_items(runner):
+        return None
+    return resumed.marks.get(FAILED)
+
+
+def _mark_of_failure(run: Execution, runner: NodeRunner) -> dict[str, Any]:
+    if (earlier := _earlier_mark(run, runner)) is not None:
+        return earlier | {"first": True}
+    code = code_at_the_start(run.core)
+    passed = {node.name: code[node.name] for node in nodes_before(run.graph, runner.node.name)}
+    return {"passed": passed, "before": newest_checkpoint(run), "first": not has_processed_items(runner)}
+
+
 def _hint(run: Execution) -> str:
     """Return a further sentence if a node has failed again on the item that an earlier run has kept; otherwise ""."""
-    for name, snapshot in ({} if run.resume_from is None else run.resume_from.kept).items():
-        runner = run.core.by_name[name]
-        if FAILED in snapshot.marks and runner.stopper.has_stopped and runner.ins and not runner.accepted:
-            anew = "start without resume=" if run.checkpoints is None else "resume from an earlier checkpoint"
+    for name, runner in run.core.by_name.items():
+        if (mark := _earlier_mark(run, runner)) is not None:
+            anew = f"go back with resume={mark['before']}" if mark["before"] else "start without resume="
             return (
-                f". That item is from an earlier run, so a correction of the input or of nodes before {name} does not "
-                f"reach it; set it aside, or {anew}"
+                f". An earlier run has read that item and passed it to {name}; if you have corrected the input or "
+                f"what comes before {name}, {anew}"
             )
     return ""

@@ -25,6 +25,7 @@ from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.checkpoints.writer import Cut
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.reconfigure.lasting import lasting_values
 from streamweave_lab.engine.replacing.live_state import check_sources, resume_from_memory, state_now, suspend_into
 from streamweave_lab.engine.replacing.replace_run import (
     PATIENCE_SECONDS,
@@ -34,6 +35,7 @@ from streamweave_lab.engine.replacing.replace_run import (
     on_loop_of,
     until_begun,
 )
+from streamweave_lab.engine.replacing.succession import EarlierState, Left
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell, what_changed
 from streamweave_lab.engine.resuming.resume import CheckpointOptions
 from streamweave_lab.engine.resuming.waiting_items import correction_before_failure
@@ -59,8 +61,8 @@ class HandOver(Replacing):
                 f"end; leave out one of the two"
             )
         super().__init__(graph, config, checkpointing, verb)
-        self._cut: Cut | None = None
-        """The state that the run resumes from, once that is chosen."""
+        self._taken: Left | None = None
+        """What the run resumes from, once that is chosen."""
         self._goes_back = ""
         """Why the run does not continue where a failed one has stopped, and what that repeats."""
         self._start_has_returned: Future[None] = Future()
@@ -87,7 +89,7 @@ class HandOver(Replacing):
         if resume is None:
             self._print_line(f"begins anew, because {self._why_anew()}")  # now, because a sink may refuse to begin anew
             return None
-        has_failed = self._cut is None or self._cut.reason != "suspend" or self._goes_back
+        has_failed = self._goes_back or (self._taken is not None and self._taken.earlier is not None)
         if self._printed_line and not has_failed:
             return replace(resume, changed=self._printed_line)
         return replace(resume, changed=what_changed(self.graph, replace(resume, why_back=self._goes_back)))
@@ -103,7 +105,7 @@ class HandOver(Replacing):
             return
         self._print_line(resume.changed)
         self._warn_of_other_items(run, resume)
-        run.execution.taken_over, self._cut = self._cut, None
+        run.execution.taken_over, self._taken = self._taken, None
         self._use_up_what_is_left(run)
 
     # --- Before the earlier run ends ---
@@ -179,18 +181,31 @@ class HandOver(Replacing):
         if (left := self._handed_over.left) is None:
             return None
         cut, earlier = left.cut, left.earlier
-        if earlier is not None and cut is None:
-            if earlier.harm and not self.checkpointing.allow_changed:
+        if earlier is not None and (why := self._why_go_back(cut, earlier)):
+            has_kept_nothing = cut is None and not earlier.cut.snapshots
+            self._goes_back = "the earlier run has failed" if has_kept_nothing else f"{why}; that {earlier.repeats}"
+            cut = earlier.cut
+            left = left._replace(cut=cut, earlier=None)
+        if cut is None or not (cut.snapshots or (cut.config and lasting_values(cut.config))):
+            return None
+        self._taken = left
+        return self._resume_from(cut)
+
+    def _why_go_back(self, at_failure: Cut | None, earlier: EarlierState) -> str:
+        """Return why to go back to where a failed run began; "" to continue at its item. Raises: StateError."""
+        if at_failure is None:
+            if earlier.harm and earlier.cut.snapshots and not self.checkpointing.allow_changed:
                 raise StateError(f"run {self.graph.name!r} cannot continue where it has failed: {earlier.refusal}")
-            cut, self._goes_back = earlier.cut, f"the earlier run could not keep its state; that {earlier.repeats}"
-        elif cut and earlier and not earlier.harm and (why := correction_before_failure(self.graph, cut.snapshots)):
-            cut, self._goes_back = earlier.cut, f"{why}; that {earlier.repeats}"
-        self._cut = cut
-        return None if cut is None else self._resume_from(cut)
+            return "the earlier run could not keep its state when it failed"
+        present = {name: each for name, each in at_failure.snapshots.items() if name in self.graph.nodes}
+        why, failure = correction_before_failure(self.graph, present)
+        # Going back may repeat hours of work. So an item gets its second try, unless no other one has ever passed.
+        return why if why and failure["first"] and failure["passed"] and not earlier.harm else ""
 
     def _resume_from(self, cut: Cut) -> Resume:
         check_sources(self.graph, cut.snapshots)
-        return resume_from_memory(cut, self.graph, self.config, allow_changed=self.checkpointing.allow_changed)
+        allow_changed = self.checkpointing.allow_changed or not cut.snapshots  # the beginning fits any graph
+        return resume_from_memory(cut, self.graph, self.config, allow_changed=allow_changed)
 
     # --- The line under the cell ---
 

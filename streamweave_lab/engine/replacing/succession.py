@@ -55,8 +55,8 @@ class Succession:
 class EarlierState(NamedTuple):
     """The state with which a failed run without a store had begun, and what it means to go back there."""
 
-    cut: Cut | None
-    """None if the run had begun anew."""
+    cut: Cut
+    """It has no snapshots if the run had begun anew."""
     repeats: str
     """A clause such as "repeats 120 items of rows"."""
     harm: str

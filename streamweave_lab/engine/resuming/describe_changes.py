@@ -40,7 +40,8 @@ _PRINTED_FOR_A_LIVE_RUN = frozenset(
 
 def what_changed(graph: Graph, resume: Resume) -> str:
     """Return one line on a resume: where it continues, what is new, and which state and settings are kept."""
-    snapshots = resume.kept
+    if not (snapshots := resume.kept) and resume.why_back:
+        return resume.with_settings(f"begins anew, because {resume.why_back}")
     positions = [f"item {each.position:,} of {name}" for name, each in snapshots.items() if each.position is not None]
     new_code = nodes_with_new_code(graph, snapshots)
     with_state = [

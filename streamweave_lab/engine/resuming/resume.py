@@ -16,7 +16,6 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from math import inf
-from operator import attrgetter
 from typing import Any, Protocol, cast
 
 from streamweave_lab.config.model import Config
@@ -38,7 +37,7 @@ from streamweave_lab.graph.cut_short import cut_short_by_drain
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
-from streamweave_lab.showing import show
+from streamweave_lab.showing import how_many, show
 from streamweave_lab.state.savepoints import check_name
 from streamweave_lab.state.store import Checkpoint, Store
 
@@ -156,11 +155,8 @@ def resume_in_place(options: CheckpointOptions, state: WholeState, graph: Graph,
     if store is not None and may_be_older and not allow_changed:
         check_not_given_up(store, graph, checkpoint, state.label)  # a return to a savepoint may have undone its work
     resume = resume_from(checkpoint, graph, allow_changed=allow_changed)
-    if store is not None and wants_newest and (why := correction_before_failure(graph, resume.kept)):
-        before = _checkpoint_before(store, graph, checkpoint)
-        if before is not None:
-            earlier = resume_in_place(replace(options, resume=before.id), WholeState.of_one_loop(before), graph, config)
-            return replace(earlier, why_back=why)
+    if wants_newest and (earlier := _resume_before_failure(options, resume, graph, config)) is not None:
+        return earlier
     is_older = bool(state.passed_over) or (not wants_newest and _has_later_commit(store, graph, checkpoint))
     return replace(
         resume,
@@ -179,13 +175,22 @@ def _as_savepoint_if_restored(store: Store, state: WholeState) -> WholeState:
     return replace(state, label=f"savepoint {name!r}", savepoint=state.first, savepoint_name=name)
 
 
-def _checkpoint_before(store: Store, graph: Graph, failure: Checkpoint) -> Checkpoint | None:
-    """Return the ordinary checkpoint just before that of a failure, if all sources can go back to it."""
-    before = max((info for info in store.list(graph.name) if info.id < failure.id), key=attrgetter("id"), default=None)
-    if before is None or before.problems or before.reason == "failure":
-        return None
+def _resume_before_failure(
+    options: CheckpointOptions, newest: Resume, graph: Graph, config: Config | None
+) -> Resume | None:
+    """Return the resume from before a failure, if a correction needs that and all sources can go back; else None."""
+    why, failure = correction_before_failure(graph, newest.kept)
     can_go_back = all(cast("Source[Any]", node)._goes_far_back() for node in graph if not node.inputs)
-    return store.read(graph.name, before.id) if can_go_back else None
+    if not why or not failure["before"] or not can_go_back or options.store is None:
+        return None
+    try:
+        before = options.store.read(graph.name, failure["before"])
+    except StateError:  # it was pruned or is damaged
+        return None
+    earlier = resume_in_place(replace(options, resume=before.id), WholeState.of_one_loop(before), graph, config)
+    repeated = sum(each.position or 0 for each in newest.kept.values()) - sum(before.positions.values())
+    why_back = f"{why}; that repeats {how_many(repeated, 'item')}"
+    return replace(earlier, why_back=why_back, origin=f"{earlier.origin}, because {why_back}")
 
 
 def _has_later_commit(store: Store | None, graph: Graph, checkpoint: Checkpoint) -> bool:

@@ -9,10 +9,11 @@ from math import inf
 from typing import Any
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.snapshots.code_marks import nodes_with_new_code
+from streamweave_lab.engine.core.snapshots.code_marks import CODE
 from streamweave_lab.engine.core.snapshots.unread import FAILED, OWN_INPUT, UNREAD, items_in
 from streamweave_lab.engine.resuming.next_edges import next_edges, node_of, ports_of
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.walks import nodes_before
@@ -81,19 +82,25 @@ def _put_in_front(snapshots: dict[str, NodeSnapshot], edge: Edge, entries: list[
     snapshots[node.name] = replace(snapshot, marks=snapshot.marks | {UNREAD: unread})
 
 
-def correction_before_failure(graph: Graph, snapshots: Mapping[str, NodeSnapshot]) -> str:
-    """Return a clause if only nodes before the failed one were corrected, which its item has passed; otherwise ""."""
-    failed = [name for name, each in snapshots.items() if FAILED in each.marks]
-    if not failed or not all(name in graph.nodes for name in failed):
-        return ""
-    new_code = nodes_with_new_code(graph, snapshots)
+def correction_before_failure(graph: Graph, snapshots: Mapping[str, NodeSnapshot]) -> tuple[str, Mapping[str, Any]]:
+    """Return a clause if a correction cannot reach the failed item, and else "". Also return the mark of the failure.
+
+    That is so if the nodes before the failed one have changed, or the line of a source can only have been corrected in
+    its input, and nothing has changed that would let the failed node take the item as it is.
+    """
+    name = next((name for name, each in snapshots.items() if FAILED in each.marks), None)
+    if name is None:
+        return "", {}
+    marks, today = snapshots[name].marks, Definitions(graph).fingerprints()
+    is_corrected = today[name] != marks[CODE] or name in graph.supervise
     for edge in graph.edges:
-        has_new_input = (
-            edge.target.node.name in failed and repr(edge) not in snapshots[edge.target.node.name].marks["inputs"]
-        )
-        if has_new_input or (edge.source.node.name in failed and edge.source.name == "error"):
-            return ""
-    corrected = [node.name for node in nodes_before(graph, *failed) if node.name in new_code]
-    if not corrected or any(name in new_code for name in failed):
-        return ""
-    return f"the item that failed in {failed[0]} had passed the old code of {some_of(corrected)}"
+        is_new_input = edge.target.node.name == name and repr(edge) not in marks["inputs"]
+        is_corrected |= is_new_input or (edge.source.node.name, edge.source.name) == (name, "error")
+    if is_corrected:
+        return "", marks[FAILED]
+    if not graph[name].inputs and UNREAD not in marks:
+        return f"{name} could not read a line, which may have been corrected", marks[FAILED]
+    passed = marks[FAILED]["passed"]
+    corrected = [node.name for node in nodes_before(graph, name) if today[node.name] != passed.get(node.name)]
+    why = f"the item that failed in {name} has not passed the new code of {some_of(corrected)}"
+    return why if corrected else "", marks[FAILED]

@@ -114,4 +114,6 @@ def test_the_page_on_runbooks_has_each_name():
 @pytest.mark.parametrize("page", PAGES)
 def test_examples_run(page):
     for example in re.findall(r"```python\n(.*?)```", text_of(page), re.DOTALL):
+        if example.startswith("refused = "):  # it needs a file and a node, with which test_refused_again.py runs it
+            continue
         exec(compile(example, page, "exec"), {"__name__": "example"})

@@ -173,7 +173,7 @@ def test_sources_that_fall_idle_and_wake_change_what_is_late_and_nothing_else(sk
 def test_a_run_without_error_ports_ends_with_an_item_that_fails_or_without_one(sketch: Sketch, seed: int) -> None:
     run = run_interleaved(sketch.graph(), Random(seed), config=Version(), witness=Witness)
     Witness(run)()
-    assert [edge for edge in run.status().edges if edge.queued or edge.sent != edge.received + edge.dropped] == []
+    assert [edge for edge in run.status().edges if edge.sent != edge.received + edge.dropped + edge.queued] == []
     refused = [state.node.name for state in run.core.runners if state.errors and not state.outs["error"]]
     if run.failure is None:
         assert (refused, run.dropped) == ([], {})

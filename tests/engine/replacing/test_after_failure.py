@@ -121,16 +121,17 @@ def test_a_node_that_has_ended_does_not_send_its_last_result_again(store):
     assert one_after_the_other(graph(fails_at_40), graph(int), store=store)[1]["out"].items == [40]
 
 
-def test_the_items_of_a_queue_are_all_there_after_a_failure():
+def test_the_items_of_a_queue_are_all_there_after_a_failure_and_it_stays_closed():
     async def main():
         queue = sw.Queue("rows")
         run = sw.Graph("g", (queue >> sw.Map("m", fails_at_40)).capacity(5) >> sw.Collect("out")).start()
         for n in range(100):
             queue.put_nowait(n)
+        queue.close()
         with pytest.raises(RunFailedError):
             await run.done()
         run = sw.Graph("g", queue >> sw.Map("m", int) >> sw.Collect("out")).start(resume=True)
-        await run.drain()
+        await asyncio.wait_for(run.done(), 30)
         assert run["out"].items == list(range(100))
 
     asyncio.run(main())
@@ -186,7 +187,9 @@ def test_an_enrich_continues_with_the_row_of_the_failed_items_time(store):
     def graph(f):
         both = sw.Enrich("both", lambda n, row: (f(n), row), on=lambda _: 0)
         table = sw.Replay("table", range(0, 100, 7), time=float)
-        return sw.Graph("g", sw.Replay("rows", range(100), time=float) >> both >> sw.Collect("out"), table >> both.table)
+        return sw.Graph(
+            "g", sw.Replay("rows", range(100), time=float) >> both >> sw.Collect("out"), table >> both.table
+        )
 
     _, run = one_after_the_other(graph(fails_at_40), graph(int), store=store)
     assert run["out"].items == [(n, n // 7 * 7) for n in range(100)]
@@ -200,7 +203,7 @@ def test_a_checkpoint_that_is_under_way_does_not_skip_the_failed_item(tmp_path):
     async def main():
         run = totals(sw.MapAsync("m", slow, concurrency=4)).start(store=tmp_path / "state.db")
         with suppress(sw.errors.IllegalMoveError):
-            while (await run.checkpoint()).committed:
+            while (await run.checkpoint()).committed:  # noqa: ASYNC110 - the pause moves the next barrier
                 await asyncio.sleep(0.3)
         assert kept(run)[0] == "item"
         assert (await finished(totals(sw.Map("m", int)), store=tmp_path / "state.db"))["out"].items == TOTALS
@@ -263,19 +266,80 @@ def test_a_sink_with_another_file_gets_the_items_that_waited_for_it(tmp_path):
     assert [json.loads(line)["n"] for line in lines] == list(range(5))
 
 
-def test_a_correction_before_the_failed_node_goes_back_because_the_item_has_passed_it(store):
-    wrong = totals(sw.Map("parse", lambda n: n if n != 40 else "?"), sw.Map("m", int))
-    _, run = one_after_the_other(wrong, totals(sw.Map("parse", abs), sw.Map("m", int)), store=store)
+def parsed(parse):
+    return totals(sw.Map("parse", parse), sw.Map("m", int))
+
+
+def spoils_40(n):
+    return n if n != 40 else "?"
+
+
+def test_with_a_store_a_correction_before_the_failed_node_goes_back_also_after_other_tries(tmp_path):
+    graphs = [parsed(spoils_40), parsed(spoils_40), parsed(abs)]
+    run = one_after_the_other(*graphs, store=tmp_path / "state.db")[-1]
     assert run["out"].items == TOTALS
-    (line,) = said(run, "run.changed" if store else "run.began_anew")
-    assert "because the item that failed in m had passed the old code of parse" in line
+    assert "the item that failed in m has not passed the new code of parse; that repeats" in said(run, "run.changed")[0]
+
+
+def test_without_a_store_the_item_gets_a_second_try_before_all_work_is_repeated():
+    _, second, run = one_after_the_other(parsed(spoils_40), parsed(abs), parsed(abs))
+    assert second.status().node("rows").items_out["out"] == 0
+    assert run["out"].items == TOTALS
+    assert "has not passed the new code of parse; that repeats" in said(run, "run.began_anew")[0]
+
+
+def test_a_typo_in_an_edit_that_makes_a_later_node_fail_costs_no_total():
+    async def main():
+        totals(sw.Map("parse", abs), sw.Map("m", int), every=1).start()
+        await asyncio.sleep(10.5)
+        await failed(totals(sw.Map("parse", lambda n: "?"), sw.Map("m", int)))
+        run = await finished(totals(sw.Map("parse", abs), sw.Map("m", int)))
+        assert (run["out"].items, run.status().node("m").items_in["in"]) == (TOTALS, 89)
+
+    run_virtual(main())
+
+
+def test_a_setting_lasts_when_a_resume_goes_back_to_the_beginning():
+    def graph(parse):
+        valid = sw.Filter("valid", sw.col("n") >= sw.setting("least", 1))
+        return totals(valid, sw.Map("parse", parse), sw.Map("m", int), rows=[{"n": n} for n in range(100)], every=1)
+
+    async def main():
+        run = graph(lambda row: "?").start()
+        await run.configure(least=5)
+        await run.execution.over()
+        run = await finished(graph("n"))
+        assert run["out"].items == list(accumulate(range(5, 100)))
+        assert said(run, "run.changed")[0].endswith("settings kept: least=5")
+
+    run_virtual(main())
+
+
+def test_with_a_store_a_line_that_was_corrected_in_its_file_is_read_again(tmp_path):
+    def graph(cell):
+        (tmp_path / "rows.csv").write_text(f"n\n1\n{cell}\n3\n")
+        return sw.Graph("g", c.CSV("rows", tmp_path / "rows.csv", types={"n": int}) >> sw.Collect("out"))
+
+    asyncio.run(failed(graph("unknown"), store=tmp_path / "state.db"))
+    run = asyncio.run(finished(graph("2"), store=tmp_path / "state.db"))
+    assert run["out"].items == [{"n": 1}, {"n": 2}, {"n": 3}]
+
+
+def test_a_function_that_changes_its_item_before_it_raises_gets_a_warning():
+    def double(row):
+        row["n"] *= 2
+        return 1 // row["n"]
+
+    with pytest.warns(RuntimeWarning, match="m seems to have changed its item before it raised"):
+        asyncio.run(failed(totals(sw.Map("m", double), rows=[{"n": 0}])))
 
 
 def test_an_item_that_fails_again_is_said_to_be_from_the_earlier_run_and_fills_no_store(store):
     async def main():
         for _ in range(6):
             run = await failed(totals(sw.Map("m", fails_at_40)), store=store)
-        assert "a correction of the input or of nodes before m does not reach it" in kept(run)[1]
+        assert kept(run)[1].endswith("before m, go back with resume=1" if store else "before m, start without resume=")
+        assert run.failure.__notes__ == [kept(run)[1]]
 
     asyncio.run(main())
     if store:
@@ -302,7 +366,9 @@ def counting(check):
 
 
 def test_state_that_was_changed_before_the_error_stays_with_a_warning_if_there_is_no_store():
-    with pytest.warns(RuntimeWarning, match="counting may have changed the state of the key 'all' before it raised on 40"):
+    with pytest.warns(
+        RuntimeWarning, match="counting may have changed the state of the key 'all' before it raised on 40"
+    ):
         _, run = one_after_the_other(counting(fails_at_40), counting(int))
     assert run["out"].items[-1] == 101
 

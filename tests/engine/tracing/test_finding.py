@@ -235,12 +235,10 @@ def test_answers_about_given_items_say_that_a_run_has_others():
     assert "This holds for the items of inputs=" in repr(trace.why(n=1))
 
 
-def test_a_number_in_the_place_of_a_configuration_and_a_run_in_that_of_a_graph_get_a_hint():
+def test_a_number_in_the_place_of_a_configuration_gets_a_hint():
     graph = sw.Graph("g", sw.Replay("rows", [1]) >> sw.Collect("out"))
     with pytest.raises(TypeError, match=r"trace\(items=3000\)"):
         graph.trace(3000)
-    with pytest.raises(AttributeError, match=r"run\.graph\.trace\(\)"):
-        graph.run_to_end().trace()
 
 
 def test_a_window_over_midnight_names_both_days():

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.capture import capture
-from streamweave_lab.engine.core.snapshots.unread import FAILED, OWN_INPUT, UNREAD, entry_of
+from streamweave_lab.engine.core.snapshots.unread import OWN_INPUT, UNREAD, entry_of
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 
 if TYPE_CHECKING:
@@ -44,19 +44,24 @@ def snapshots_with_inputs(core: Core) -> dict[str, NodeSnapshot]:
             unread.setdefault(edge, []).append(entry_of(waiting))
         if unread:
             snapshot.marks[UNREAD] = unread
-        if runner.stopper.has_stopped:
-            snapshot.marks[FAILED] = True
         if runner.stopper.is_inside and runner.ins:  # so that the node acts on its last watermarks again
             snapshot.marks["frontier"] = nextafter(runner.frontier, -inf)
     return snapshots
 
 
+def has_processed_items(runner: NodeRunner) -> bool:
+    """Return whether a node of the halted run has got beyond its first item."""
+    taken = (*runner.stopper.given_back, *(entry for _, entry in runner.in_progress()))
+    return sum(runner.items_in.values()) > sum(len(entry) for entry in taken if isinstance(entry, Batch))
+
+
 def _waiting_for(runner: NodeRunner) -> Iterator[tuple[str, Batch | Watermark]]:
     """Yield what a node has yet to process, in order, each with the name of its edge."""
-    for channel in runner.ins if runner.stopper.is_inside else ():
-        yield channel.name, Watermark(channel.watermark)
-        if channel.idle:
-            yield channel.name, Watermark(None)
+    if runner.stopper.is_inside:
+        for channel in runner.ins:
+            yield channel.name, Watermark(channel.watermark)
+            if channel.idle:
+                yield channel.name, Watermark(None)
     for batch in runner.stopper.given_back:
         yield runner.reading.name if runner.ins else OWN_INPUT, batch
     queued = ((channel, entry) for channel in runner.ins for entry in (*channel.queue, *channel.waiting))

@@ -294,8 +294,6 @@ class RunnerBase:
     def accepted(self) -> int:
         """Items that the node's hooks have got, and that were neither refused nor late."""
         unseen = self.node.holds if self.node._unseen_items_in else 0
-        if given_back := sum(map(len, self.stopper.given_back)):
-            unseen += given_back - 1  # the first is among the errors
         return sum(self.items_in.values()) - self.errors - self.late_items - unseen
 
     def seconds_run(self, now: float) -> float:

@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.engine.core.leftovers import held_by
 from streamweave_lab.engine.core.snapshots.ownership import users_attributes
-from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import Node, role_of
 from streamweave_lab.graph.own_names import users_hook
@@ -43,14 +43,6 @@ def remembers(node: Node) -> bool:
     # A user's node without `snapshot` may still gather something in its attributes.
     has_attributes = any(not isinstance(value, In | Out) for value in users_attributes(node).values())
     return has_attributes or type(node).snapshot is not Node.snapshot or bool(users_hook(node, ("opened", "finished")))
-
-
-def held_by(runner: NodeRunner) -> int:
-    """Return how many items a node holds; 0 if it cannot say."""
-    try:
-        return max(0, int(runner.node.holds))
-    except user_failure():
-        return 0
 
 
 def loss_marks(runner: NodeRunner, state: Any) -> dict[str, Any]:

@@ -22,7 +22,11 @@ An entry is `[watermark]`, `[items, times]`, or `[items, times, watermarks]` if 
 OWN_INPUT = ""
 """Stands for the edge of a source's own items, which it has read and not sent."""
 FAILED = "failed"
-"""The key of a flag in the `marks` of the node at which the run has stopped."""
+"""The key of a dict in the `marks` of the node at which the run has stopped.
+
+"passed" has the fingerprint of each node before it, as the failed item has met them. "before" is the id of the last
+checkpoint before the failure, if there is one. "first" says that the node has failed on its first item of the run.
+"""
 
 
 def entry_of(waiting: Batch | Watermark) -> list[Any]:

@@ -177,17 +177,17 @@ def test_the_same_items_are_late_as_in_a_plain_loop_whatever_the_batches(
 
     async def main() -> Any:
         store = sw.SqliteStore(tmp_path / "state.db")
-        run = graph(in_code).start(store=store)
+        run = graph(drawn := in_code).start(store=store)
         for position, lag in list(lags.items())[1:]:
             gate[0] = position
             while run.status().node("rows").position != gate[0]:  # noqa: ASYNC110 - it has no event
                 await asyncio.sleep(0.1)
             way = chance.choice(["tune", "tune", "resume", "tune and resume"])
-            if "tune" in way:
+            if "tune" in way or lag == drawn:  # a tuned lag lasts until the code has another one
                 await run.tune("rows", lag=lag)
             if "resume" in way:
                 await run.suspend()
-                run = graph(lag).start(NoSettings(), store=store, resume=True)
+                run = graph(drawn := lag).start(NoSettings(), store=store, resume=True)
         gate[0] = len(times) + 1
         await run.done()
         return run
