@@ -421,16 +421,16 @@ class Core(BarrierTracker):
         self.admission.cancel()
         self._account_all()
         now = self.clock.now()
+        if kept is None:
+            self.drop_left(unkept=unkept)
+        else:
+            self.has_kept = True
+            for runner, lost in not_kept(self.runners, kept):
+                runner.drop("left", lost)
+                runner.close()
         for channel in self.channels:
             channel.holds_up = 0
             channel.account_blocked(now, is_sender_blocked=False)
-        if kept is None:
-            self.drop_left(unkept=unkept)
-            return
-        self.has_kept = True
-        for runner, lost in not_kept(self.runners, kept):
-            runner.drop("left", lost)
-            runner.close()
 
     def drop_left(self, *, unkept: bool) -> None:
         """Close the nodes of a halted run, count the items that are left as dropped, and empty the edges."""

@@ -49,7 +49,7 @@ def read_since(run: Execution) -> dict[str, int]:
 
 def newest_checkpoint(run: Execution) -> int | None:
     """Return the id of that state if it is in a store."""
-    resumed = run.resume_from and run.resume_from.id
+    resumed = None if run.resume_from is None else run.resume_from.id
     return None if run.checkpoints is None else run.checkpoints.last_id or resumed
 
 

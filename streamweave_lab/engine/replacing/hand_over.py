@@ -20,12 +20,11 @@ from dataclasses import replace
 from functools import partial
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.config.model import Config
+from streamweave_lab.config.model import Config, lasting_values
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.checkpoints.writer import Cut
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.reconfigure.lasting import lasting_values
 from streamweave_lab.engine.replacing.live_state import check_sources, resume_from_memory, state_now, suspend_into
 from streamweave_lab.engine.replacing.replace_run import (
     PATIENCE_SECONDS,

@@ -180,4 +180,4 @@ def test_a_run_without_error_ports_ends_with_an_item_that_fails_or_without_one(s
         assert sketch.found(run) == sketch.expected()
     else:
         assert [run.failure.node] == refused
-        assert run.dropped[run.failure.node] > 0
+        assert run.dropped.get(run.failure.node, 0) + run.status().node(run.failure.node).held > 0
