@@ -248,6 +248,8 @@ class LocalRun(BaseRun):
         was_active = not self.lifecycle.over
         if was_active:
             self.execution.stop()
+            if not self.lifecycle.over:  # it has failed, and is keeping its state
+                await self.execution.over()
             if self._scheduler is not None:
                 await self._scheduler.written_within(_STOP_WAITS_FOR_CHECKPOINT_SECONDS)
                 await self._scheduler.commits.closed_within(_STOP_WAITS_FOR_SINKS_SECONDS)

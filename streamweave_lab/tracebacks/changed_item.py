@@ -8,7 +8,7 @@ from traceback import walk_tb
 
 from streamweave_lab.tracebacks.own_line import Owner, owner_of
 
-_CHANGE = r"\bdel {0}\b|\b{0}(\[.*?\]|\.\w+)+ *[-+*/%|&]*=(?!=)|\b{0}\.(pop|update|append|extend|remove|clear)\("
+_CHANGE = r"\bdel {0}\b|\b{0}(\[[^\]]*\]|\.\w+)+ *[-+*/%|&]*=(?!=)|\b{0}\.(pop|update|append|extend|remove|clear)\("
 
 
 def seems_to_have_changed(item: object, error: BaseException) -> bool:

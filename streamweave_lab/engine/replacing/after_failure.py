@@ -33,6 +33,7 @@ from streamweave_lab.engine.replacing.succession import EarlierState, Left
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import has_own_code
+from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.graph.walks import nodes_before
 from streamweave_lab.showing import how_many, some_of
 from streamweave_lab.tracebacks.changed_item import seems_to_have_changed
@@ -155,9 +156,12 @@ def _half_done(run: Execution, runner: NodeRunner) -> str:
             state = f"the state of the key {shown(port.target, key_of(failure.item))}"
         except user_failure():  # without a key, the item has not reached any state
             return ""
+    what = f"{state} before it raised on {shown(port.target, failure.item)}"
+    if run.graph.redact is not show_item:  # a warning then quotes nothing of an item
+        what = "its state before it raised"
     return (
-        f"{node.name} may have changed {state} before it raised on {shown(port.target, failure.item)}; a resume keeps "
-        f"such a change and repeats the item, so let the code raise before it changes anything"
+        f"{node.name} may have changed {what}; a resume keeps such a change and repeats the item, so let the code "
+        f"raise before it changes anything"
     )
 
 

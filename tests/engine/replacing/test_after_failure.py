@@ -90,6 +90,28 @@ def test_run_to_end_with_a_store_continues_too(tmp_path):
     assert (run["out"].items, calls) == (TOTALS, list(range(40, 100)))
 
 
+@pytest.mark.parametrize("place", ["time", "step"])
+def test_a_rehearsal_tries_the_item_that_failed(tmp_path, place):
+    def graph(f):
+        return totals(sw.Map("m", f if place == "step" else int), time=f if place == "time" else float)
+
+    with closing(sw.SQLiteStore(tmp_path / "state.db")) as store:
+        asyncio.run(failed(graph(fails_at_40), store=store))
+        assert not sw.rehearse(graph(fails_at_40), store=store, items=3).ready
+        assert sw.rehearse(graph(int), store=store, items=3).ready
+
+
+def test_a_stop_while_the_state_is_being_saved_waits_for_that(tmp_path):
+    async def main():
+        run = totals(sw.Map("m", fails_at_40)).start(store=tmp_path / "state.db")
+        while not run.core.halted:  # noqa: ASYNC110 - no event comes before the end
+            await asyncio.sleep(0)
+        assert (await run.stop()).dropped == {}
+        assert (run.status().state, kept(run)[0]) == ("failed", "item")
+
+    asyncio.run(main())
+
+
 def test_items_that_are_set_aside_need_no_option(store):
     step = sw.Map("m", fails_at_40)
     path = sw.Replay("rows", range(100)) >> step >> sw.Reduce("total", int.__add__, initial=0) >> sw.Collect("out")
@@ -359,10 +381,10 @@ class Counting(sw.KeyedStep):
         self.emit(self.out, self.seen)
 
 
-def counting(check):
+def counting(check, **options):
     step = Counting("counting", key=lambda n: "all")
     step.check = check
-    return sw.Graph("g", sw.Replay("rows", range(100)) >> step >> sw.Collect("out"))
+    return sw.Graph("g", sw.Replay("rows", range(100)) >> step >> sw.Collect("out"), **options)
 
 
 def test_state_that_was_changed_before_the_error_stays_with_a_warning_if_there_is_no_store():
@@ -371,6 +393,12 @@ def test_state_that_was_changed_before_the_error_stays_with_a_warning_if_there_i
     ):
         _, run = one_after_the_other(counting(fails_at_40), counting(int))
     assert run["out"].items[-1] == 101
+
+
+def test_with_redact_that_warning_quotes_neither_the_item_nor_its_key():
+    graph = counting(fails_at_40, redact=lambda port, item: item)
+    with pytest.warns(RuntimeWarning, match="counting may have changed its state before it raised; "):
+        asyncio.run(failed(graph))
 
 
 def test_with_a_store_such_a_node_goes_back_to_the_last_checkpoint(tmp_path):

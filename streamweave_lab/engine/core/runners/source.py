@@ -38,6 +38,7 @@ from streamweave_lab.engine.core.event_time.silence import Silence
 from streamweave_lab.engine.core.event_time.time_advice import check_number_dates, repeated_hour_advice, unit_advice
 from streamweave_lab.engine.core.event_time.watermarks import Watermarker
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE, Activity, NodeSnapshot, Timer, Turns
+from streamweave_lab.engine.core.runners.base import NodeFailed
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.fields.times import changing_zone_of, has_own_zone
@@ -233,8 +234,11 @@ class SourceRunner(NodeRunner):
             self.silence = Silence(self.source._advances_after, self.core.clock.now())
             self._watch_for_silence()
         unsent, self.read_earlier = self.read_earlier, ()
-        for batch in unsent:
-            self.deliver(batch.items)
+        try:
+            for batch in unsent:
+                self.deliver(batch.items)
+        except NodeFailed as failed:
+            self.core.fail(failed.failure.node, failed.failure.error, failed.failure.item)
 
     def let_stop(self) -> None:
         """Have the source also stop at an item without a valid event time."""
