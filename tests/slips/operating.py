@@ -256,7 +256,9 @@ async def _live(site: Site, act: Act) -> None:
     def has_arrived():
         status = run.status()
         has_all = run["source"].waiting == 0 if site.source == "queue" else _next_of(run) == site.sent()
-        return has_all and status.node("rows").items_in.get("in", 0) == status.node("source").items_out.get("out", 0)
+        # The sink also gets the items that a failed run has kept, which this run's source has not sent.
+        has_passed = status.node("rows").items_in.get("in", 0) >= status.node("source").items_out.get("out", 0)
+        return has_all and has_passed and not any(edge.queued for edge in status.edges)
 
     async def feed():
         for _ in range(STEP):

@@ -115,8 +115,8 @@ def test_a_stop_counts_the_items_between_shards_and_a_resumed_run_has_them(begin
             await run.resume()
         report, status = await run.stop(), run.status()
         assert sum(report.dropped.values()) == status.node("numbers").sent - arrived(status) > 0
-        with pytest.raises(StateError, match="picky"):
-            begin(endless("stopped", picky()), resume=True)
+        with pytest.raises(StateError, match="highest"):
+            begin(endless("stopped", sw.Reduce("highest", max, initial=0)), resume=True)
         again = begin(endless("stopped"), resume=True)
         assert (await again.drain(120)).complete
         assert_each_once(again)
