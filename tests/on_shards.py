@@ -50,12 +50,17 @@ NOT_COMPARED = {
     "test_missing_rights_are_named_at_the_start_as_the_grants_that_help",
     # Shards keep what a Collect has in their store, which refuses objects of ordinary and of local classes.
     "test_a_class_still_gets_the_text",
+    "test_a_growing_value_warns_a_script_once_and_folds_stay_exact",
     "test_a_node_that_somebody_still_has_keeps_its_items",
+    "test_a_part_that_cannot_be_copied_warns_a_script_once",
     "test_a_port_may_carry_a_class_that_is_defined_later",
     "test_collected_failures_do_not_keep_the_batches_alive_in_which_they_came",
+    "test_each_result_has_the_value_of_its_moment",
+    "test_parts_that_cannot_change_are_shared_without_a_warning",
     "test_refused_items_can_be_looked_at",
     "test_such_items_leave_by_the_error_port",
     "test_such_items_pass_a_graph_in_which_nothing_fails",
+    "test_the_remedy_of_the_warning_works",
     "test_the_traceback_of_a_failure_still_shows_where_it_was_raised_and_with_what",
     "test_types_are_a_reason_for_rows",
     # Its Zip is stuck only in a run without checkpoints.

@@ -111,7 +111,7 @@ def test_a_setting_is_changed_verified_undone_and_rolled_back(lab: Lab, browser:
     def press(name: str) -> None:
         panel.get_by_role("button", name=name, exact=True).click()
 
-    def says(text: str, where: str = "[role=status]") -> None:
+    def says(text: str, where: str = ".sw-set-outcome") -> None:
         expect(panel.locator(where)).to_contain_text(text, timeout=LONG)
 
     limit.fill("500")

@@ -35,8 +35,9 @@ class Page:
 
     def step(self) -> bool:
         """Get one answer, and return whether the node was read to its end."""
-        self.chart._answer({"v": self._view}, False)
-        return self.chart._reading is None or self.chart._reading._unfinished_pass is None
+        with self.chart._drawing_lock:  # the chart's own thread reads too, and has no unfinished pass while it does
+            self.chart._answer({"v": self._view}, False)
+            return self.chart._reading is None or self.chart._reading._unfinished_pass is None
 
     def see(self, query: Any) -> None:
         """Send what a view sends."""

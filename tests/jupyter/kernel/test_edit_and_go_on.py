@@ -202,13 +202,15 @@ class Person:
             else:
                 assert "continues at the item that failed in gross" in shown
                 first = str(self.failed_at)
-            edited = {"gross": code.factor != was.factor, "numbered": code.bonus != was.bonus}
+            is_hidden = code.slip == was.slip == "endless"  # Python compiles nothing behind an endless loop
+            edited = {"gross": code.factor != was.factor and not is_hidden, "numbered": code.bonus != was.bonus}
             named = re.findall(r"new code: ([^;]*)", shown)
             assert named == ([", ".join(filter(edited.get, edited))] if any(edited.values()) else []), shown
             self.cuts.append((int(first.replace(",", "")), code))
         else:
             assert ("begins anew, because" in shown) == bool(options), shown
-            assert ("that the failed run had kept" in shown) == (self.failed_at is not None), shown
+            if self.cuts:  # before its first start, the kernel may have a failed run of another test
+                assert ("that the failed run had kept" in shown) == (self.failed_at is not None), shown
             self.cuts, self.was_told_of_split_keys = [(0, code)], False
         self.is_working, self.is_drained, self.failed_at = not code.slip, False, None
         return shown
