@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext
 from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -90,8 +90,10 @@ class ReaderCalls:
             try:
                 return call()
             except BaseException:  # nobody knows how far the reader has come
-                with suppress(*user_failure()):  # whatever the user's `close` raises, the first error is reported
+                try:
                     self._close()
+                except user_failure():  # the first error is the one to report
+                    pass
                 raise
             finally:
                 self.busy_since = inf

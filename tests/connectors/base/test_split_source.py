@@ -275,3 +275,15 @@ def test_check_source_passes_a_right_source(ends):
 def test_check_source_finds_a_reader_that_breaks_a_promise(methods, words):
     with pytest.raises(AssertionError, match=words):
         check_source(lambda: Topic(Broker(ends=True, a=range(40), b=range(40, 70)), reader_with(**methods)))
+
+
+def test_the_error_of_a_reader_is_reported_although_its_close_raises_another():
+    class Broken(Reader):
+        def read(self, splits, limit, timeout):
+            raise KeyError("first")
+
+        def close(self):
+            raise ValueError("second")
+
+    with pytest.raises(RunFailedError, match=r"KeyError.*first"):
+        sw.Graph("topic", Topic(Broker(ends=True, a=[1]), Broken) >> sw.Collect("rows")).run_to_end()
