@@ -222,7 +222,7 @@ class ClusterRun(BaseRun):
             cluster.want("stop" if state is State.STARTING else cluster.orders.wanted, timeout)
         await self.over()
         report = final_status.drained(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
-        return replace(report, replaced_by=cluster.events.replaced_by)
+        return replace(report, replaced_by=cluster.events.replaced_by, failure=str(self.failure or ""))
 
     @on_own_loop
     async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:

@@ -21,7 +21,7 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State, busy_nodes
 from streamweave_lab.engine.readings.diagnosis import diagnose
-from streamweave_lab.engine.reports import Checkpointed, Drained
+from streamweave_lab.engine.reports import Checkpointed, Drained, drained_after_end
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.status.diagnosis.in_flight import waiting_drain
 from streamweave_lab.status.losses import losses_text
@@ -136,6 +136,7 @@ class Drain(_TimedEnd[Drained]):
             problem=self._checkpoint_problem if run.last_checkpoint is None else run.last_checkpoint.problem,
             replaced_by=run.events.replaced_by,
             losses=run.losses,
+            failure=str(run.failure or ""),
         )
         self._deliver(report)
         token = ACTING.set(self._requested_by)  # the event names who asked; the present turn of the loop has no author
@@ -240,11 +241,9 @@ class Suspend(_TimedEnd[Checkpointed]):
         if not run.lifecycle.over:
             self.timeout = timeout
             self._end_by_force()
-        complete = not run.dropped and not any(runner.node.holds for runner in run.core.runners)
-        seconds = run.core.clock.now() - began
-        return Drained(
-            complete, seconds, phases={}, dropped=run.dropped, replaced_by=run.events.replaced_by, losses=run.losses
-        )
+        report = drained_after_end(run.dropped, run.losses, run.events.replaced_by, run.failure)
+        complete = report.complete and not any(runner.node.holds for runner in run.core.runners)
+        return replace(report, complete=complete, seconds=run.core.clock.now() - began)
 
     def _why_not_saved(self) -> str:
         run = self._run

@@ -90,8 +90,7 @@ class EndedRun(AnyRun):
 
     async def drain(self, timeout: Duration = 0.0) -> Drained:
         """Return what the run dropped at its end, as the report of a drain."""
-        has_failed = self.failure is not None
-        return drained_after_end(self.dropped, self.last_status.own_losses, self.replaced_by, has_failed=has_failed)
+        return drained_after_end(self.dropped, self.last_status.own_losses, self.replaced_by, self.failure)
 
     async def stop(self) -> Stopped:
         """Return what the run dropped at its end, as the report of a stop."""

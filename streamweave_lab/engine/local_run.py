@@ -177,8 +177,8 @@ class LocalRun(BaseRun):
         if self.lifecycle.state is State.STARTING:
             execution.end(State.STOPPED, describe=lambda: None)  # nothing to drain, and no event about the end
         if self.lifecycle.over:
-            replaced_by, has_failed = execution.events.replaced_by, execution.failure is not None
-            return drained_after_end(execution.dropped, execution.losses, replaced_by, has_failed=has_failed)
+            replaced_by = execution.events.replaced_by
+            return drained_after_end(execution.dropped, execution.losses, replaced_by, execution.failure)
         return await Drain(execution, timeout).wait_for_report()
 
     @on_own_loop

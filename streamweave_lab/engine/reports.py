@@ -27,14 +27,16 @@ class Drained:
     """The text "replaced by a newer run of …" if that is why the run ended; "" otherwise."""
     losses: tuple[Loss, ...] = field(default=(), compare=False)
     """Everything that the run has dropped, as in `Status.own_losses`. It includes `dropped`."""
+    failure: str = ""
+    """The text of the RunFailedError if the run has failed. The drain is then not complete."""
 
 
 def drained_after_end(
-    dropped: dict[str, int], losses: tuple[Loss, ...], replaced_by: str, *, has_failed: bool
+    dropped: dict[str, int], losses: tuple[Loss, ...], replaced_by: str, failure: BaseException | None
 ) -> Drained:
     """Return the report of a drain that is requested when the run has already ended in another way."""
-    complete = not dropped and not has_failed
-    return Drained(complete, seconds=0.0, phases={}, dropped=dropped, replaced_by=replaced_by, losses=losses)
+    complete = not dropped and failure is None
+    return Drained(complete, 0.0, {}, dropped, replaced_by=replaced_by, losses=losses, failure=str(failure or ""))
 
 
 @dataclass(frozen=True)

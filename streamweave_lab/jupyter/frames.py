@@ -27,6 +27,7 @@ from streamweave_lab.status.document import ConfigStatus, EventStatus, Status, W
 from streamweave_lab.status.ending import ending
 from streamweave_lab.status.findings import change_of, enough_seconds
 from streamweave_lab.status.lag import longest_wait
+from streamweave_lab.status.losses import total_of
 from streamweave_lab.status.progress import progress_of
 
 if TYPE_CHECKING:
@@ -161,6 +162,7 @@ def summary_message(summary: Summary) -> dict[str, Any]:
             {"cause": loss.cause, "place": loss.place, "advice": "" if loss.is_cured else loss.advice}
             for loss in summary.losses
         ],
+        "dropped_earlier": total_of(status.earlier_losses),
         "drain": drain and {"phase": drain.phase, "complete": drain.complete, "dropped": drain.dropped},
     }
 

@@ -77,3 +77,25 @@ def test_the_copied_code_continues_a_failed_run_twice_and_the_views_keep_their_p
     assert book.text(book.add(count)) == f"{[n for n in range(50) if n not in (30, 40)]} [30, 40]"
     assert book.problems == []
     book.shut_down()
+
+
+def test_the_tile_of_a_resumed_run_counts_the_items_that_were_dropped_before(lab: Lab) -> None:
+    draw = """
+import streamweave_lab as sw
+def graph(check):
+    rows = sw.Replay("rows", [1, 25, 2, 3, 4, 31, 32], time=float, every=0.05)
+    tens = sw.Window("tens", {"n": sw.count()}, sw.Tumbling("10s"))
+    return sw.Graph("counts", rows >> sw.Map("check", check) >> tens >> sw.Collect("out"))
+run = graph(lambda n: n // (n - 32)).start()
+run
+"""
+    book = lab.open([draw, "run = graph(lambda n: n).start(resume=True)\nrun"], height=1600)
+    book.run(0)
+    expect(book.cell(0).locator(".sw-pill")).to_have_text("Failed")
+    book.run(1)
+    book.show(1)
+    expect(book.cell(1).locator(".sw-pill")).to_have_text("Finished")
+    tile = book.cell(1).locator(".sw-tile", has_text="Refused items")
+    expect(tile.locator(".sw-big, .sw-note")).to_have_text(["3", "3 before the resume · 0 errors · 0 late"])
+    book.screenshot("failure-earlier-losses", of=book.cell(1))
+    book.shut_down()

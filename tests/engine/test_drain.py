@@ -148,6 +148,7 @@ def test_a_run_that_has_failed_is_drained_at_once_and_not_called_complete() -> N
             await run.done()
         report = await run.drain()
         assert (report.complete, report.seconds, report.dropped) == (False, 0.0, {})  # the item is kept
+        assert "failed in node 'inverse' on item 0: ZeroDivisionError" in report.failure
 
     run_virtual(main())
 
@@ -165,6 +166,7 @@ def test_a_node_that_fails_while_it_is_drained_makes_the_drain_incomplete() -> N
         await asyncio.sleep(3.5)
         report = await run.drain()
         assert (report.complete, run.status().state) == (False, "failed")
+        assert "cannot finish" in report.failure
         assert "run.drained" not in [event.event for event in run.status().events]
         with pytest.raises(RunFailedError, match="cannot finish"):
             await run.done()

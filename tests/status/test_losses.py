@@ -81,6 +81,22 @@ def test_a_drain_that_drops_nothing_itself_is_complete_and_still_names_earlier_l
     assert all("5 items dropped" in text for text in (said, result_of(report)[0], to_jsonable(report)["lost"]))
 
 
+def test_the_answer_to_a_drain_names_the_failure_that_has_ended_it():
+    async def inverse(n):
+        await asyncio.sleep(1)
+        return 1 / n
+
+    async def main():
+        path = sw.Replay("numbers", [0]) >> sw.MapAsync("inverse", inverse, concurrency=1) >> sw.Count("n")
+        run = sw.Graph("inverses", path).start()
+        await asyncio.sleep(0.5)
+        return await run.drain()
+
+    said, code = _drain_result(decoding.report("drain", to_jsonable(run_virtual(main()))))
+    assert said.startswith("not drained: run 'inverses' failed in node 'inverse' on item 0")
+    assert code == 70
+
+
 @pytest.mark.parametrize("options", [{}, {"shards": 4}])
 def test_run_to_end_warns_once_with_the_remedies(options):
     with pytest.warns(RuntimeWarning, match=r"5 items dropped.*connect check\.error.*connect tens\.late") as caught:

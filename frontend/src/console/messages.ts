@@ -98,6 +98,8 @@ export interface Summary {
   shards?: { text: string; troubles: string[] } | null;
   /** The account of losses. Its numbers are in the frames. */
   losses?: { cause: string; place: string; advice: string }[];
+  /** How many items the results lack from before the run resumed. The frames do not count them. */
+  dropped_earlier?: number;
   drain?: { phase: string } | null;
 }
 

@@ -11,6 +11,7 @@ export interface Account {
   lost?: string;
   held_by?: string[];
   problem?: string | null;
+  failure?: string;
 }
 export interface Checkpoint extends Account {
   committed: boolean;
@@ -33,7 +34,8 @@ export interface Reload extends Plan {
   epoch: number;
 }
 
-function sentenceOf({ complete, seconds, lost, held_by: holders = [], problem }: Account): string {
+function sentenceOf({ complete, seconds, lost, held_by: holders = [], problem, failure }: Account): string {
+  if (failure) return `After ${duration(seconds)}, not complete: the run has failed.`; // its panel says the rest
   const unsaved = problem ? ` Its end is not in a checkpoint: ${problem}` : "";
   const by = holders.length ? `, held by ${holders.join(", ")}` : "";
   if (lost) return `After ${duration(seconds)}: ${lost}${by}.${unsaved}`;

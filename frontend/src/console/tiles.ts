@@ -170,13 +170,15 @@ function refusedTile(store: Store, selection: Selection): Part {
     const partly = sum(store.topology.nodes.map((_, node) => store.partlyLate(node)));
     const errors = sum(store.last?.errors);
     const late = sum(store.last?.late) + partly;
-    const dropped = sum(store.last?.dropped) + sum(store.last?.lost); // on edges, and by nodes
+    const earlier = store.summary.dropped_earlier ?? 0;
+    const dropped = sum(store.last?.dropped) + sum(store.last?.lost) + earlier; // on edges, and by nodes
     setVisible(why, errors > 0);
     setVisible(lag, late > 0);
     const mayBeMore = (store.summary.losses ?? []).some(({ cause }) => cause === "pipe" || cause === "input");
     const refused = `${counted(errors, "error")} · ${count(late)} late`;
     setAttribute(element, "data-trouble", dropped > 0 || mayBeMore || partly > 0);
-    if (dropped) set(count(dropped), mayBeMore ? "or more dropped" : "dropped", refused);
+    const note = earlier ? `${count(earlier)} before the resume · ${refused}` : refused;
+    if (dropped) set(count(dropped), mayBeMore ? "or more dropped" : "dropped", note);
     else if (mayBeMore) set("?", "input may be lost", refused);
     else if (partly) set(count(partly), "partly late", `${counted(errors, "error")} · 0 dropped`);
     else set(count(errors), errors === 1 ? "error" : "errors", `${count(late)} late · 0 dropped`);

@@ -151,6 +151,8 @@ def _indented(lines: Iterable[object]) -> str:
 
 
 def _drain_result(report: Drained) -> tuple[str, Exit]:
+    if report.failure:
+        return f"not drained: {report.failure}{_losses_clause(report.losses)}", Exit.FAILED
     if report.complete or _lost_only_pipes(report):
         sentence = f"drained in {report.seconds:.1f} s{_losses_clause(report.losses)}"
         if report.problem:

@@ -108,6 +108,7 @@ def test_reports_come_to_a_sentence():
     assert result_of(Drained(True, 1.23, {})) == ("drained in 1.2 s, 0 items dropped", False)
     older = decoding.report("drain", {"complete": False, "seconds": 5.0, "phases": {}, "dropped": {"a.out -> b.in": 7}})
     assert result_of(older) == ("drained in 5.0 s, 7 items dropped", True)
+    assert result_of(Drained(False, 0.1, {}, failure="run 'g' failed")) == ("not drained: run 'g' failed", True)
     assert result_of(Reloaded(False, 1, refused=("no",))) == ("refused: no", True)
     assert result_of(Reloaded(True, 2)) == (wording("configuration 2 is active"), False)
     assert result_of(Checkpointed(True, id=7)) == ("checkpoint 7 saved", False)

@@ -148,6 +148,8 @@ class Controls:
 def result_of(report: Drained | Reloaded | Checkpointed) -> tuple[str, bool]:
     """Return a report as a sentence, and whether it describes a failure or a loss."""
     match report:
+        case Drained() if report.failure:
+            return f"not drained: {report.failure}", True
         case Drained():
             lost = losses_text(report.losses, nothing="0 items dropped")
             return f"drained in {report.seconds:.1f} s, {lost}", bool(report.losses) or not report.complete

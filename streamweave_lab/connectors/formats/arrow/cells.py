@@ -74,7 +74,7 @@ def _converter(field: Any, name: str) -> Convert:
             return None
         raise ValueError(
             f"the column {name!r} has the type {field.type}, which cannot hold this {type(value).__name__} exactly; "
-            f"convert the value, or give the column another type with schema="
+            f"convert the value, or start anew with another type for the column in schema="
         )
 
     return convert
