@@ -158,6 +158,7 @@ class QueueRunner(SourceRunner):
     """Runs a Queue: a put wakes it, and each barrier accounts for the items that wait."""
 
     source: Queue[Any]
+    refuses_between_runs = True
 
     def join(self, run: str, loop: asyncio.AbstractEventLoop | None) -> None:
         """Give the run with this name its lane, which receives the items that are put from now on."""

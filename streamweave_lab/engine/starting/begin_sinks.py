@@ -89,9 +89,13 @@ def loss_warnings(core: Core, resume: Resume) -> Iterator[tuple[str, str, str]]:
         name = runner.node.name
         if name not in resume.kept or runner.is_complete:  # the node starts anew, or had ended
             continue
-        if isinstance(runner, SourceRunner) and may_have_read_on and not _can_send_again(runner, resume):
-            message = f"{name} cannot send again the items that came after checkpoint {resume.id}"
-            yield "source.not_replayed", name, f"{message}; unless a sink had written them, they are lost"
+        if isinstance(runner, SourceRunner) and not _can_send_again(runner, resume):
+            if may_have_read_on:
+                message = f"{name} cannot send again the items that came after checkpoint {resume.id}"
+                yield "source.not_replayed", name, f"{message}; unless a sink had written them, they are lost"
+            elif resume.reason == "failure" and not runner.refuses_between_runs:  # nobody has planned this gap
+                message = f"{name} was not read between the failure and this start, and cannot go back"
+                yield "source.not_replayed", name, f"{message}; the items of that time are lost"
         elif isinstance(runner, DestinationRunner) and resume.is_older and runner.node._skips_rows():
             message = f"{name} keeps the rows from after checkpoint {resume.id}, and skips as many of the next ones"
             yield "sink.rows_skipped", name, f"{message}; that is right only if the same rows come in the same order"

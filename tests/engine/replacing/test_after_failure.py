@@ -13,7 +13,7 @@ import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.replacing import after_failure
-from streamweave_lab.errors import RunFailedError, StateError
+from streamweave_lab.errors import QueueClosedError, RunFailedError, StateError
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.replacing.test_hand_over import said
 
@@ -155,6 +155,32 @@ def test_the_items_of_a_queue_are_all_there_after_a_failure_and_it_stays_closed(
         run = sw.Graph("g", queue >> sw.Map("m", int) >> sw.Collect("out")).start(resume=True)
         await asyncio.wait_for(run.done(), 30)
         assert run["out"].items == list(range(100))
+
+    asyncio.run(main())
+
+
+def test_a_source_that_cannot_go_back_warns_of_the_gap_between_the_failure_and_the_resume(store):
+    def graph(function):
+        readings = c.HostMetrics("host", every=0.01, limit=3)
+        return sw.Graph("g", readings >> sw.Map("m", function) >> sw.Count("out"))
+
+    first, second = one_after_the_other(graph(lambda _: 1 // 0), graph(str), store=store)
+    assert kept(first)[0] == "item"
+    assert ["host was not read between the failure" in text for text in said(second, "source.not_replayed")] == [True]
+
+
+def test_a_queue_refuses_items_in_that_gap_and_needs_no_warning(store):
+    async def main():
+        queue = sw.Queue("rows")
+        first = sw.Graph("g", queue >> sw.Map("m", fails_at_40) >> sw.Collect("out")).start(store=store)
+        queue.put_nowait(40)
+        await first.execution.over()
+        with pytest.raises(QueueClosedError):
+            queue.put_nowait(41)
+        run = sw.Graph("g", queue >> sw.Map("m", int) >> sw.Collect("out")).start(store=store, resume=True)
+        queue.close()
+        await asyncio.wait_for(run.done(), 30)
+        assert (run["out"].items, said(run, "source.not_replayed")) == ([40], [])
 
     asyncio.run(main())
 

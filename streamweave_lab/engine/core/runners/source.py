@@ -77,6 +77,9 @@ class SourceRunner(NodeRunner):
     read_earlier: Sequence[Batch] = ()
     """The items that a failed run had read from this source and not sent. They come first."""
 
+    refuses_between_runs = False
+    """Whether a sender gets an error while no run reads this source, so that nothing is missed in silence."""
+
     trail: Trail | None = None
     """Remembers the event times that were sent. Set if a node after the source measures how late items come."""
 
