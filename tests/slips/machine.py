@@ -28,6 +28,8 @@ class Machine:
         self.may_double = self.may_lose = self.may_be_refused = False
         self.seen: set[int] = set()
         """Rows that readers have seen, and that cannot come again."""
+        self.has_failed = False
+        """Whether a run has failed, so that a checkpoint may have waiting items."""
         self.may_still_replace = False
         """Whether a start that replaces the rows was killed. A resume may continue that run, and replace them then."""
 
@@ -54,6 +56,8 @@ class Machine:
         if site.source != "file":
             self.may_lose |= not events.isdisjoint(_LOSS_EVENTS)
         self.may_lose |= self.may_be_refused and "sink.file_changed" in events
+        self.may_double |= self.has_failed and "sink.rows_kept" in events  # its text names the waiting items
+        self.has_failed |= "run.failed" in events
         self._check_rows()
 
     def _began_anew(self, events: set[str], *, had_rows: bool, is_cut_short: bool) -> None:

@@ -196,7 +196,7 @@ class Person:
             return None
         if continues:
             was = self.cuts[-1][1]
-            assert shown.count("continues at") == 1, shown
+            assert shown.count("run 'shop': continues at") == 1, shown
             if self.failed_at is None:
                 (first,) = re.findall(r"continues at item ([\d,]+) of rows", shown)
             else:
