@@ -185,14 +185,16 @@ change_options = stacked(process_options, why_option, verify_option, json_option
 
 
 def remote_run(url: str | None, token_file: Path | None, ca: Path | None) -> RemoteRun:
-    """Return the run that the options of `process_options` name.
+    """Return the run that the options of `process_options` name. It is detached when the command ends.
 
     Raises: UsageError without a valid address; UnreachableError; NotAllowedError.
     """
     from streamweave_lab.http.client.remote_run import attach
 
     with usage_errors():
-        return attach(_full_url(url), token_file=token_file, verify=ca or True)  # True: the system's certificates
+        run = attach(_full_url(url), token_file=token_file, verify=ca or True)  # True: the system's certificates
+    click.get_current_context().call_on_close(run.detach)
+    return run
 
 
 async def get_json(url: str | None, token_file: Path | None, ca: Path | None, path: str) -> Any:

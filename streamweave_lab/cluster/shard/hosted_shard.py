@@ -13,11 +13,11 @@ nodes and waits at a gate. Only when all are prepared does the coordinator switc
 from __future__ import annotations
 
 import asyncio
-import random
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from math import inf
+from random import SystemRandom
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -188,7 +188,7 @@ class HostedShard:
         if shard_row.starts >= _STARTS_WITHOUT_BACKOFF:
             # The shards of a worker die together. Random waits let the innocent ones start without the culprit.
             longest = min(_LONGEST_WAIT_SECONDS, 2 ** (shard_row.starts - _STARTS_WITHOUT_BACKOFF + 1))
-            wait = longest * random.uniform(0.25, 1)  # noqa: S311 - jitter needs no secrecy
+            wait = longest * SystemRandom().uniform(0.25, 1)
             crashes = f"its worker died soon after each of its last {shard_row.starts} starts; see the workers' logs"
             await self._report_and_wait(self._problem or reason("starting", crashes, code="crashes"), wait)
         taken_row = await self._call_store(self._log.take_over, shard_row, str(machine()))

@@ -10,9 +10,9 @@ The poller also compares each Status with the one before, to call observers with
 from __future__ import annotations
 
 import asyncio
-import random
 from collections.abc import Callable
 from contextlib import suppress
+from random import SystemRandom
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.events.event_log import Observing
@@ -188,7 +188,7 @@ class StatusPoller:
         self._failures_in_a_row += 1
         doublings = min(self._failures_in_a_row, 10)  # bounded, so that a long outage cannot overflow the float
         longest_pause = min(FIRST_RETRY * 2**doublings, LONGEST_RETRY)
-        pause: float = longest_pause * random.uniform(0.5, 1.0)  # noqa: S311 - spreads the clients that lost the process
+        pause: float = longest_pause * SystemRandom().uniform(0.5, 1.0)  # spreads the clients that lost the process
         return pause
 
     async def _sleep(self, seconds: float) -> None:

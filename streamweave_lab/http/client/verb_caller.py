@@ -13,7 +13,7 @@ for another refusal. `decoding` turns the server's JSON into reports and errors.
 from __future__ import annotations
 
 import asyncio
-import random
+from random import SystemRandom
 from typing import Any
 from uuid import uuid4
 
@@ -143,7 +143,7 @@ class VerbCaller:
         if SYSTEM_CLOCK.now() > deadline or self._poller.closed:
             raise self._unknown_result_error(verb, error) from None
         longest_pause = error.seconds if isinstance(error, BusyError) else _RETRY_PAUSE_SECONDS
-        await asyncio.sleep(longest_pause * random.uniform(0.5, 1.0))  # noqa: S311 - not a secret
+        await asyncio.sleep(longest_pause * SystemRandom().uniform(0.5, 1.0))
 
     def _unknown_result_error(self, verb: str, error: Exception) -> UnreachableError:
         return UnreachableError(f"run {self._run_name!r} was asked to {verb}, but the result is not known: {error}")

@@ -22,6 +22,7 @@ from streamweave_lab.cli.commands.config import _value_of
 from streamweave_lab.cli.main import main
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.errors import RemoteError
+from streamweave_lab.http.client.attached import attached as attached_runs
 from streamweave_lab.http.server import routes
 from streamweave_lab.http.server.access import Limits
 from streamweave_lab.jupyter.magics import WeaveMagics
@@ -106,6 +107,13 @@ def test_tune_changes_several_nodes_lists_the_values_and_is_undone_by_a_rollback
     assert ["tune.tax.timeout", "60", "runtime", "live"] in rows_of(ask("config show"))
     assert ask("config rollback").exit_code == 0
     assert json.loads(ask("tune tax --json").stdout) == {"tax": {"concurrency": 4, "timeout": None}}
+
+
+def test_a_command_stops_asking_the_run_when_it_ends_also_with_an_error(ask: Ask, url: str) -> None:
+    for line, code in (("tune tax concurrency=16", 0), ("tune tx", 78)):
+        answer = ask(line)  # it holds the frames of the command, so the garbage collector cannot do this
+        assert answer.exit_code == code
+        assert url not in [remote.url for remote in attached_runs().values()]
 
 
 def test_config_set_refuses_a_secret_without_showing_it() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import random
 import socket
 import subprocess
 import sys
@@ -16,7 +17,7 @@ import pytest
 from streamweave_lab.errors import NotAllowedError, UnreachableError
 from streamweave_lab.http.client.client import Bearer, address, bearer, trusted
 from streamweave_lab.http.client.remote_run import attach
-from tests.http.helpers import TOKEN, Process, until
+from tests.http.helpers import TOKEN, Process, Speed, running, until
 from tests.messages import mentions, wording
 
 WRONG = "another-token-that-is-wrong"
@@ -165,6 +166,16 @@ def test_the_token_is_nowhere_to_be_seen(process: Process, caplog: Any) -> None:
     seen += [str(run.status()), *run.status().reasons, str(run.explain()), caplog.text]
     assert len(caplog.records) > 0
     assert not [text for text in seen if TOKEN in text or WRONG in text.replace("WRONG", "")]
+
+
+def test_a_run_that_does_not_answer_leaves_the_users_random_numbers_alone() -> None:
+    with running("quiet", Speed()) as local:
+        with local.serve() as server:
+            run = attach(server.url, server.token)
+            before = random.getstate()
+        until(lambda: run._poller._failures_in_a_row > 1)  # the pause after the first failure has been drawn
+        run.detach()
+        assert random.getstate() == before
 
 
 def _shown(error: BaseException) -> tuple[Any, Any, Any]:
