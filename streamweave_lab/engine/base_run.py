@@ -68,7 +68,7 @@ class BaseRun(AnyRun, Run):
     _outlives_process = False
     """Whether its nodes continue when this process has ended."""
     _start: Start | None = None
-    """How `Graph.start` was called, for the lines that a failed run offers; None if it was not."""
+    """The call of `Graph.start` that made this run, if one did. A failed run repeats it in the code that it offers."""
 
     def __init__(
         self,
@@ -101,7 +101,7 @@ class BaseRun(AnyRun, Run):
 
     @property
     def store(self) -> Any:
-        """What `start` was given as `store=`, to pass to the start that resumes; None if it was given none."""
+        """The argument `store=` of `start`, or None. Pass it to the start that resumes."""
         return None if self._start is None else self._start.options.get("store")
 
     @property

@@ -171,9 +171,9 @@ class Execution:
         self.keeps_work: Callable[[Execution, Callable[[Kept], None]], None] | None = None
         """Keeps the state when the run fails, and then calls its second argument. None if no run could use it."""
         self.taken_over: Left | None = None
-        """What an earlier run has handed over in memory. A failed run may have to go back to it."""
+        """The state that an earlier run has handed over in memory. A failed run may have to go back to it."""
         self.kept: Kept | None = None
-        """What a failed run has kept for a resume."""
+        """The state that this run has kept for a resume, once it has failed."""
         self._end_as_failed: Callable[[Kept | None], None] | None = None
         """Set from a failure until the end, while the state is being kept."""
         self._has_finished = False

@@ -67,7 +67,7 @@ class Resume:
 
 @dataclass(frozen=True)
 class Kept:
-    """What a failed run has left for a resume, as the event run.kept tells it."""
+    """The state that a failed run has kept for a resume. The event run.kept has its code and message."""
 
     code: Literal["item", "earlier", "nothing"]
     """Where a resume continues: at the failed item, from an earlier state, or nowhere."""

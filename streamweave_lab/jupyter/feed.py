@@ -123,7 +123,7 @@ class Feed:
         self.advice: list[dict[str, Any]] = []
         """The rows of advice that the pages have. `panels/advice.py` keeps and sends them."""
         self.failure: FailureHelp | None = None
-        """What the pages show once the run has failed. The console sets it."""
+        """The contents of the failure panel. The console sets them when the run has failed."""
         self._edition = 0
         self._sent_edition = 0
         self._last_reported: Status | None = None

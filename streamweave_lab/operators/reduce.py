@@ -38,8 +38,8 @@ from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.values.copies import PIECE, copy_state, returns_copy
 from streamweave_lab.operators.values.sent_copies import SentCopies
-from streamweave_lab.operators.values.value_shapes import SCALARS
-from streamweave_lab.operators.windows.folds.folds import Fold, can_change
+from streamweave_lab.operators.values.value_shapes import SCALARS, can_change
+from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.folds.reads import may_keep_items, reads_of
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.folds.several import combined, refuse_uncalled

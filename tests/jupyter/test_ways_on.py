@@ -1,4 +1,4 @@
-"""What a failed run shows, and which ways on it offers. `kernel/test_ways_on.py` pastes them into a notebook."""
+"""A failed run shows its error and offers code to continue. `kernel/test_ways_on.py` runs that code in a kernel."""
 
 from __future__ import annotations
 

@@ -22,12 +22,12 @@ from streamweave_lab.cluster.moving.marks import empty_marks, with_counts_rename
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.node_state import keeps_snapshots, redivided_snapshots, refuse_indivisible
 from streamweave_lab.cluster.moving.saved import SavedRun
-from streamweave_lab.cluster.moving.unread import UnreadByNode, is_batch_entry, reroute_unread
+from streamweave_lab.cluster.moving.unread import UnreadByNode, reroute_unread
 from streamweave_lab.cluster.plan.shard_graph import exchange_name
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.kept_counts import summed_counts
-from streamweave_lab.engine.core.snapshots.unread import UNREAD
+from streamweave_lab.engine.core.snapshots.unread import UNREAD, items_in
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
@@ -152,8 +152,7 @@ def _items_of_target(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> in
         target = by_node.get(edge.target.node.name)
         if target is not None:
             items += target.marks.get("counts", {}).get("edges", {}).get(channel, 0)
-            entries = target.marks.get(UNREAD, {}).get(channel, ())  # each is [items, times] or [watermark]
-            items += sum(len(entry[0]) for entry in entries if is_batch_entry(entry))
+            items += items_in(target.marks.get(UNREAD, {}).get(channel, ()))
     return items
 
 

@@ -69,11 +69,6 @@ class _ReadPosition(NamedTuple):
     is_idle: bool = False
 
 
-def is_batch_entry(entry: UnreadEntry) -> bool:
-    """Return whether an entry is a batch, and not a watermark."""
-    return len(entry) > 1
-
-
 def dropped_items(saved: SavedRun, graph: Graph) -> dict[str, int]:
     """Return by edge how many unread items are dropped, because `graph` lacks their branch."""
     old_edges = _saved_edges(saved)

@@ -92,7 +92,7 @@ class ReaderCalls:
             except BaseException:  # nobody knows how far the reader has come
                 try:
                     self._close()
-                except user_failure():  # the first error is the one to report
+                except user_failure():  # report the first error; `suppress` would ask before this one is raised
                     pass
                 raise
             finally:

@@ -20,13 +20,13 @@ from streamweave_lab.status.ending import failed_at, failure_of
 from streamweave_lab.status.losses import with_advice
 from streamweave_lab.tracebacks.debugger import can_debug
 from streamweave_lab.tracebacks.frames import failing_call
+from streamweave_lab.tracebacks.own_line import Owner, owner_of
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import EventStatus, Status
 
 _MAX_FRAMES = 5
 _FRAME_WITH_CODE = re.compile(r'File "([^"]+)", line (\d+), in (.+)\n +(?!File ")(.+)')
-_LIBRARY_FILE = re.compile(r"-packages/|/lib/python|streamweave_lab/(?!examples|runbooks)|\.pyx$")
 
 
 @dataclass(frozen=True)
@@ -62,7 +62,7 @@ class FailureHelp:
     lines: tuple[OwnLine, ...]
     """The innermost is last."""
     kept: str
-    """What a resume continues from; "" if the run does not say."""
+    """The message about the state that is kept; "" if there is none."""
     losses: str
     ways: tuple[Way, ...]
 
@@ -73,7 +73,7 @@ def failure_help(run: object, status: Status) -> FailureHelp | None:
     if failed is None:
         return None
     kept = next((event for event in status.events if event.event == "run.kept"), None)
-    kept_text, lines, ways = "" if kept is None else kept.message, _lines_in(failed.traceback or ""), []
+    kept_text = "" if kept is None else kept.message
     if isinstance(run, BaseRun):
         if status.host == "cluster" and kept is None:
             kept_text = "the workers' last commits are in the store; a resume repeats the work since then"
@@ -82,6 +82,8 @@ def failure_help(run: object, status: Status) -> FailureHelp | None:
         lines, cell = _own_lines(run, status)
         resumes = run._has_store if kept is None else kept.code != "nothing"
         ways = _ways(run, failed, lines[-1] if lines else None, cell, resumes=resumes)
+    else:
+        lines, ways = _lines_in(failed.traceback or ""), []
     error, losses = failed.error or failed.message, with_advice(status.losses) if status.losses else ""
     return FailureHelp(failed.node, failed.item, error, tuple(lines[-_MAX_FRAMES:]), kept_text, losses, tuple(ways))
 
@@ -108,7 +110,7 @@ def _lines_in(traceback: str) -> list[OwnLine]:
     return [
         OwnLine(PurePath(file).name, int(number), function, code)
         for file, number, function, code in frames
-        if not _LIBRARY_FILE.search(file)
+        if owner_of(file) in (Owner.USER, Owner.GENERATED)  # a script without .py that is not here looks generated
     ]
 
 

@@ -1,4 +1,4 @@
-"""Let the values from `configure`, `tune` and the console last over a resume.
+"""Keep the values from `configure`, `tune` and the console when a run resumes.
 
 Each change of a run's configuration passes `with_lasting_values`, which notes these values on the new Config, together
 with those that the code has. A checkpoint stores the notes. `carry` reads them for the run that resumes from it: each

@@ -61,7 +61,7 @@ class HandOver(Replacing):
             )
         super().__init__(graph, config, checkpointing, verb)
         self._taken: Left | None = None
-        """What the run resumes from, once that is chosen."""
+        """The state from which the run resumes; None until it is chosen."""
         self._goes_back = ""
         """Why the run does not continue where a failed one has stopped, and what that repeats."""
         self._start_has_returned: Future[None] = Future()

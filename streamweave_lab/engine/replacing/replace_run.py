@@ -160,7 +160,7 @@ class Replacing:
                 previous.execution.succession.continued_by(run, run.execution.events.blame)
 
     def _use_up_what_is_left(self, run: LocalRun) -> None:
-        """Let the views of the earlier run follow `run` if that resumes. Else discard what the earlier run has kept."""
+        """Move the earlier run's views to `run` if it resumes. Otherwise discard the earlier run's kept state."""
         holder, execution = self._handed_over, run.execution
         if (left := holder.left) is None:
             return

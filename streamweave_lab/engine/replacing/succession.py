@@ -72,7 +72,7 @@ class EarlierState(NamedTuple):
 
 
 class Left(NamedTuple):
-    """What a run has left for the next one of its name."""
+    """The state that a run leaves for the next run with the same name."""
 
     cut: Cut | None
     """The last snapshots of all its nodes; None if they are in a store, or could not be taken."""

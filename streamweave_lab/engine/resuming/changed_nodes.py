@@ -28,7 +28,7 @@ class NodeChanges(NamedTuple):
     described: list[str]
     needs_option: bool
     losses: list[Loss]
-    """What the removed nodes had lost, and what is discarded with them."""
+    """The earlier losses of the removed nodes, and their discarded state."""
     removed: Mapping[str, Mapping[str, Any]] = MappingProxyType({})
     """The marks of each removed node, which have the items that wait for it."""
 
@@ -44,7 +44,8 @@ class NodeChanges(NamedTuple):
 def compare_nodes(state: WholeState, graph: Graph) -> NodeChanges:
     """Return how the nodes of `graph` differ from those of `state`."""
     saved = state.head.nodes
-    needs_option = any(remembers(graph[name]) for name in graph.nodes.keys() - saved - _behind_side_ports(graph))
+    remembering = {name for name in graph.nodes.keys() - saved if remembers(graph[name])}
+    needs_option = bool(remembering and remembering - _behind_side_ports(graph))
     losses: list[Loss] = []
     removed = {}
     for name in (name for name in saved if name not in graph.nodes):

@@ -10,7 +10,7 @@ from typing import Any
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.code_marks import CODE
-from streamweave_lab.engine.core.snapshots.unread import FAILED, OWN_INPUT, UNREAD, items_in
+from streamweave_lab.engine.core.snapshots.unread import FAILED, OWN_INPUT, UNREAD, is_batch_entry, items_in
 from streamweave_lab.engine.resuming.next_edges import next_edges, node_of, ports_of
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.code.definitions import Definitions
@@ -61,7 +61,7 @@ def with_waiting_moved(
         discarded += [] if new_edges else [Loss(old, "discarded", items)]
         for edge in new_edges:
             has_same_sender = repr(edge.source) == ports_of(old)[0]  # the watermarks are promises of that port
-            _put_in_front(moved, edge, [entry for entry in waiting[old] if has_same_sender or len(entry) > 1])
+            _put_in_front(moved, edge, [entry for entry in waiting[old] if has_same_sender or is_batch_entry(entry)])
     return moved, discarded
 
 
@@ -73,7 +73,7 @@ def _with_waiting_on(edges: Container[str], snapshot: NodeSnapshot) -> NodeSnaps
 
 
 def _put_in_front(snapshots: dict[str, NodeSnapshot], edge: Edge, entries: list[Any]) -> None:
-    """Let these entries be the first on an edge. A new node gets a snapshot that has only them."""
+    """Put these entries first on an edge. A new node gets a snapshot that has only them."""
     node = edge.target.node
     marks: dict[str, Any] = {"frontier": -inf, "promised": -inf, "idle": False, "inputs": {}}
     snapshot = snapshots.get(node.name) or NodeSnapshot(node.state_version, None, marks)

@@ -1,4 +1,4 @@
-"""Let a node stop at the item that fails its run, so that a resume can continue with that very item.
+"""Stop a node at the item that fails its run, so that a resume can continue with that item.
 
 A loop over a batch takes its items from `each_item` or `with_times`. If it rejects one, and that fails the run, the
 node's `Stopper` takes this item and all later ones out of the loop. The loop ends as if they had never come, and sends

@@ -178,8 +178,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
     def advanced(self, frontier: float) -> None:
         """Use the items that the frontier has passed."""
         if self._in_order:
-            self._reached = max(self._reached, self._floor(frontier))
-            self._advance_to(self._reached)  # also at the same frontier, because a failed run may have left items
+            self._catch_up(frontier)
 
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier; with `in_order` the last multiple of `every` that it has passed."""

@@ -301,8 +301,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
     def advanced(self, frontier: float) -> None:
         """Send the results of the items that the frontier has passed."""
         if self._as_of:
-            self._reached = max(self._reached, self._floor(frontier))
-            self._advance_to(self._reached)  # also at the same frontier, because a failed run may have left items
+            self._catch_up(frontier)
 
     # By arrival (`as_of=False`)
 

@@ -82,6 +82,11 @@ class HoldingNode(Node):
             self._reached = reached
             self._advance_to(reached)
 
+    def _catch_up(self, frontier: float) -> None:
+        """Do what `advanced` does, but also at the same frontier, because a failed run may have left due items."""
+        self._reached = max(self._reached, self._floor(frontier))
+        self._advance_to(self._reached)
+
     def frontier_out(self, frontier: float) -> float:
         """Return the watermark for the nodes downstream: the last multiple of `every` that the frontier has passed."""
         return self._floor(frontier)

@@ -14,7 +14,7 @@ from typing_extensions import TypeVar
 
 from streamweave_lab.errors import NotRunningError
 from streamweave_lab.graph.own_names import as_defined
-from streamweave_lab.operators.values.value_shapes import SCALARS
+from streamweave_lab.operators.values.value_shapes import SCALARS, can_change
 
 V = TypeVar("V", bound=Any, default=Any)
 
@@ -40,8 +40,7 @@ class PerKey(Generic[V]):
 
     def __init__(self, initial: V) -> None:
         self._initial = initial
-        # deepcopy returns the same object if nothing in it can change. Then all keys may share it.
-        self._is_initial_shared = deepcopy(initial) is initial
+        self._is_initial_shared = not can_change(initial)
 
     def __set_name__(self, owner: type, name: str) -> None:
         self._name = name

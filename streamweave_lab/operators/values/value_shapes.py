@@ -12,7 +12,7 @@ import datetime as dt
 from array import array
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Collection, Iterable
-from copy import copy
+from copy import copy, deepcopy
 from dataclasses import dataclass, is_dataclass
 from decimal import Decimal
 from enum import Enum
@@ -199,3 +199,8 @@ def is_lighter(collections: Iterable[Collection[Any]], limit: int) -> bool:
                 if kind in DICTS:
                     pending += values  # iterating over the dicts themselves gives their keys
     return limit > 0
+
+
+def can_change(value: object) -> bool:
+    """Return whether a value can be changed in place. If not, `deepcopy` returns the very same object."""
+    return deepcopy(value) is not value

@@ -19,6 +19,7 @@ from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.ops.config.journal import Journal
 from streamweave_lab.state.store import Checkpoint
 from streamweave_lab.testing.loop import run_virtual
+from tests.engine.replacing.test_hand_over import said
 
 
 async def slow(n):
@@ -87,10 +88,6 @@ def start(request):
         return runs[-1]
 
     return started
-
-
-def said(run, event):
-    return [each.message for each in run.events if each.event == event]
 
 
 def values(run):

@@ -60,7 +60,7 @@ def kept(run):
 
 
 def one_after_the_other(*graphs, **options):
-    """Let all graphs but the last fail, and return their runs."""
+    """Run the graphs in turn, and return their runs. Each must fail, except the last."""
 
     async def main():
         return [*[await failed(graph, **options) for graph in graphs[:-1]], await finished(graphs[-1], **options)]

@@ -86,7 +86,7 @@ def test_a_hand_over_carries_losses_to_the_table_and_not_into_the_report_of_a_dr
         for time in times:
             await run["rows"].put(time)
         async with asyncio.timeout(30):
-            while run.status().node(name).items_in["in"] < len(times):  # noqa: ASYNC110
+            while run.status().node(name).items_in["in"] < len(times):  # noqa: ASYNC110 - an item has no event
                 await asyncio.sleep(0.001)
         return run
 

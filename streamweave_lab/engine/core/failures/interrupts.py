@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import asyncio
 import signal
-import sys
 import threading
 from collections.abc import Callable
 from importlib import import_module
@@ -21,8 +20,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from weakref import ref
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.errors import user_failure
-from streamweave_lab.graph.items.stopping import Stopper
+from streamweave_lab.graph.items.stopping import Stopper, item_failure
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import Turns
@@ -69,7 +67,7 @@ def callback_failure() -> tuple[type[BaseException], ...]:
     the run, but must not skip the rest of the clean-up. Write `except callback_failure():`, which Python evaluates only
     after something was raised.
     """
-    return (KeyboardInterrupt,) if sys.exception() is Stopper.interrupt else user_failure()
+    return item_failure()
 
 
 def node_at_work(core: Turns) -> str | None:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def settle(core: Core) -> None:
-    """Let the nodes finish the work that they have begun, and have the sources give up what they have read.
+    """Finish the work that the nodes have begun, and end the sources as a suspend does.
 
     If that fails, `core.is_whole` is False afterwards, or the error is raised.
     """

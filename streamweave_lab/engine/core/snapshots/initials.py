@@ -23,7 +23,7 @@ from streamweave_lab.graph.code.origins import is_package_module, origin_of
 from streamweave_lab.graph.code.values import digest, plain_text
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.own_names import users_hook
-from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -115,7 +115,7 @@ def _unfolded(name: str, value: object) -> Iterator[tuple[str, object]]:
     elif value.parts:
         for column, part in value.parts.items():
             yield from _unfolded(f"the aggregate {column!r}", part)
-    elif value.name in ("", "fold"):
+    elif is_users_fold(value):
         yield name, value.initial
 
 

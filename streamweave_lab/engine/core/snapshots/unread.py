@@ -50,9 +50,14 @@ def from_entry(entry: list[Any]) -> Batch | Watermark:
     return Watermark(entry[0])
 
 
+def is_batch_entry(entry: list[Any]) -> bool:
+    """Return whether an entry is a batch, and not a watermark."""
+    return len(entry) > 1
+
+
 def items_in(entries: Iterable[list[Any]]) -> int:
     """Return how many items these entries have."""
-    return sum(len(entry[0]) for entry in entries if len(entry) > 1)
+    return sum(len(entry[0]) for entry in entries if is_batch_entry(entry))
 
 
 def waiting_items(snapshots: Mapping[str, NodeSnapshot]) -> int:

@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import builtins
 from collections.abc import Callable, Mapping
-from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from functools import partial, reduce
@@ -36,6 +35,7 @@ from streamweave_lab.graph.fields.picking import (
 )
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.graph.values.ordering import NotANumberError, check_order, check_orders, is_nan
+from streamweave_lab.operators.values.value_shapes import can_change
 from streamweave_lab.operators.windows.folds import arithmetic
 from streamweave_lab.operators.windows.folds.arithmetic import Arithmetic
 from streamweave_lab.showing import show
@@ -109,12 +109,12 @@ class Fold(Generic[I, V]):
         """Whether a user's function gets an accumulator that it can change before it raises."""
         if self.parts:
             return any(part.changes_in_place for part in self.parts.values())
-        return self.name in ("", "fold") and can_change(self.initial)
+        return is_users_fold(self) and can_change(self.initial)
 
 
-def can_change(value: object) -> bool:
-    """Return whether a value can be changed in place. If not, `deepcopy` returns the very same object."""
-    return deepcopy(value) is not value
+def is_users_fold(how: Fold[Any, Any]) -> bool:
+    """Return whether a single aggregate has the user's own function, from `sw.Fold(…)` or `sw.fold(…)`."""
+    return how.name in ("", "fold")
 
 
 def fold(initial: V, f: Callable[[V, S], V], *, merge: Callable[[V, V], V] | None = None) -> Fold[S, V]:

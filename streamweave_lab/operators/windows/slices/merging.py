@@ -19,7 +19,7 @@ from copy import deepcopy
 from typing import Any, NamedTuple
 
 from streamweave_lab.errors import user_failure
-from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
 from streamweave_lab.operators.windows.folds.several import compiled
 from streamweave_lab.operators.windows.slices.slice import Entry
 from streamweave_lab.operators.windows.slices.unions import as_set, union
@@ -78,8 +78,7 @@ def merges_slices(how: object) -> bool:
 
 def _can_be_sliced(part: Fold[Any, Any]) -> bool:
     """Return whether one aggregate, which has a `merge`, gains from slices and gives the same results with them."""
-    is_built_in = part.name not in ("", "fold")  # these are the names of sw.Fold(…) and sw.fold(…)
-    if is_built_in:
+    if not is_users_fold(part):
         # A `plain` accumulator never changes in place. Of the others, sets and sketches gain from slices, and are
         # recognised by having a `check`.
         return part.plain or part.check is not None or _are_numbers(part.initial)
