@@ -8,9 +8,10 @@ Read `send.py` first.
 """
 
 from streamweave_lab.cluster.exchange.blocks import Block, End, Entry
+from streamweave_lab.cluster.exchange.flow_control import Route
 from streamweave_lab.cluster.exchange.outgoing import Outgoing, Reading
 from streamweave_lab.cluster.exchange.receive import Blocks, Marks, Receive, wake_receives
-from streamweave_lab.cluster.exchange.send import Route, Send
+from streamweave_lab.cluster.exchange.send import Send
 
 __all__ = [
     "Block",

@@ -120,7 +120,7 @@ class Worker:
                 await self.confirmed()
                 runs = [each.run for each in self.host.shards.values()]
                 sends = [state.node for run in runs for state in run.core.runners if state.node.hears_marks]
-                if before == self.commits() and not INBOX and not any(send._unread() for send in sends):
+                if before == self.commits() and not INBOX and not any(send._flow._unread() for send in sends):
                     return before
 
 

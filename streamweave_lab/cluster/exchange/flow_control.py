@@ -1,0 +1,163 @@
+"""The flow control of one `Send`: how large its blocks are, and when its sources must wait.
+
+Items are *in flight* until a commit reports that their receivers have read them. While as many are in flight as the
+`Allowance` permits, the edge `is_full`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import ceil, inf
+from typing import NamedTuple
+
+from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, MOST_IN_FLIGHT, Allowance, Credit, Passage
+from streamweave_lab.cluster.exchange.outgoing import NOTHING_SENT, Outgoing
+
+_FLIGHT_SECONDS = 1.5
+"""How many seconds of work for the receivers may be in flight."""
+_FLIGHT_COMMITS = 3
+"""An item counts as read after a commit of its sender, one of its receiver, and another of its sender."""
+_BLOCKS_IN_FLIGHT = 5
+"""Only whole blocks count as read. With a single one, receivers would run out of work before their sender goes on."""
+_SMALL_BLOCK = 64
+"""The fewest items for each receiver in a block, on an edge with a fixed capacity."""
+_HOP_SHARE = 0.5
+"""The share by which each edge between shards on an item's path lengthens the allowed time in flight.
+
+On each such edge, a block counts as read only when its last receiver has read it.
+"""
+_SLOW_HOP_SHARE = 0.05
+"""The same if a slow node sets the pace. More items would then only delay a drain, which must finish them all."""
+_MAX_UNPUBLISHED_BLOCKS = 1000
+"""The most blocks that may wait for a commit, for each receiver. No other limit counts blocks without items."""
+
+
+class Route(NamedTuple):
+    """Describes the edge on which one shard sends, and what lies behind it."""
+
+    shard: int
+    """The sending shard."""
+    senders: int
+    """How many shards send on the edge."""
+    capacity: int | None
+    """This many items always fit, among all senders. With None only the speed of the receivers decides."""
+    later_edges: frozenset[str] = frozenset()
+    """The edges between shards that come after it."""
+    later_hops: int = 0
+    """The highest number of those edges ("hops") that one item passes."""
+
+
+class FlowControl:
+    """Counts the items that one shard has in flight on one edge, and limits them."""
+
+    def __init__(self, edge: str, outgoing: Outgoing, route: Route, receivers: int, now: Callable[[], float]) -> None:
+        self.is_full = False
+        """Whether as many items are in flight as the receivers can read in a short time."""
+        self._edge = edge
+        self._outgoing = outgoing
+        self._route = route
+        self._receivers = receivers
+        self._now = now
+        self._unsealed_items = 0
+        self._total_items = 0
+        minimum = ceil((route.capacity or FEWEST_ITEMS) / route.senders)
+        self._allowance = Allowance(minimum, by_passage=route.capacity is None)
+        self._passage = Passage(route.later_hops) if route.capacity is None else None
+        """Without a fixed capacity: counts an item as read only when it has passed the later edges too."""
+        self._credit = Credit(self._outgoing.allowances.get(self._edge, 0))
+        """The coordinator's estimate: how many `items` may safely be in flight, and whether a later node `is_slow`.
+
+        Until one comes, the allowance from before a takeover stands in for it.
+        """
+        self._allowance.raise_to_credit(self._credit.items)
+        self._learned_from: tuple[object, float] | None = None
+        """The inputs from which the Passage last learned. It need not learn again until they change."""
+
+    def add(self, items: int) -> None:
+        """Note that the Send has taken more items."""
+        self._unsealed_items += items
+        self._total_items += items
+        self._outgoing.note_items(self._edge, has_items=True)
+
+    def is_block_full(self) -> bool:
+        """Return whether the Send should seal the items that it has gathered."""
+        return self._unsealed_items >= self._block_size()
+
+    def sealed(self, last_block: int, *, is_sent: bool) -> None:
+        """Note that all items are sealed. Without `is_sent`, no receiver needed them, so there is no new block."""
+        if self._passage is not None and (is_sent or self._unsealed_items):
+            self._passage.departed(last_block, self._total_items)
+        self._unsealed_items = 0
+        if is_sent:
+            self._allowance.departed(self._now(), sent=self._total_items, read=self._total_items - self._in_flight())
+
+    def room(self) -> tuple[int, float]:
+        """Return how many more items to send now, and how many the receivers read in a second."""
+        allowed = self._allowance.items
+        items = 0
+        if not self.is_full:
+            items = max(1, min(allowed - self._in_flight(), self._block_size()))
+        return items, allowed / self._flight_seconds()
+
+    def update(self) -> None:
+        """Adapt the allowance, and set `is_full`."""
+        outgoing = self._outgoing
+        now = self._now()
+        in_flight = self._in_flight()
+        if self._route.capacity is None:
+            if (credit := outgoing.credits().get(self._edge)) is not None:
+                self._credit = credit.stretched(_FLIGHT_COMMITS * outgoing.commit_seconds / _FLIGHT_SECONDS)
+            outgoing.allowances[self._edge] = self._allowance.items
+        self._allowance.learn(now, self._total_items - in_flight, self._flight_seconds(), is_slow=self._credit.is_slow)
+        self._allowance.raise_to_credit(self._credit.items)
+        is_too_much = (
+            self._unread() >= max(MOST_IN_FLIGHT, self._route.capacity or 0)
+            or outgoing.unpublished(self._edge) >= _MAX_UNPUBLISHED_BLOCKS
+        )
+        self._set_full(in_flight >= self._allowance.items or is_too_much)
+
+    def _block_size(self) -> int:
+        """Return how many items are gathered, for all receivers together, before they are sealed."""
+        minimum = 1 if self._route.capacity is None else _SMALL_BLOCK * self._receivers
+        return max(min(self._allowance.items, MOST_IN_FLIGHT) // _BLOCKS_IN_FLIGHT, minimum)
+
+    def _flight_seconds(self) -> float:
+        """Return how many seconds of work for the receivers may be in flight."""
+        seconds = max(_FLIGHT_SECONDS, _FLIGHT_COMMITS * self._outgoing.commit_seconds)
+        if self._passage is None:
+            return seconds
+        share = _SLOW_HOP_SHARE if self._credit.is_slow else _HOP_SHARE
+        return seconds * (1 + share * (1 + self._route.later_hops))
+
+    def _unread(self) -> int:
+        """Return how many items the direct receivers have not read, whether they are published or not."""
+        # In this order, a commit in between makes items count twice, and never not at all.
+        return self._unsealed_items + self._outgoing.waiting(self._edge) + self._outgoing.reading(self._edge).unread
+
+    def _in_flight(self) -> int:
+        """Return how many items are unread; with a Passage, also those that are still on later edges."""
+        unread = self._unread()
+        return unread if self._passage is None else max(unread, self._total_items - self._count_passed(self._passage))
+
+    def _count_passed(self, passage: Passage) -> int:
+        """Return how many items have passed all edges between shards, as of the last commit."""
+        # A commit replaces the readings before it drops its blocks, so in this order no block is missed.
+        unpublished = self._outgoing.first_unpublished(self._edge)
+        readings = self._outgoing.readings
+        if self._learned_from is None or self._learned_from[0] is not readings or self._learned_from[1] != unpublished:
+            self._learned_from = readings, unpublished
+            own_blocks = readings.get(self._edge, NOTHING_SENT).blocks
+            # `blocks` has, by sender, the numbers of the oldest and the newest unread block. inf means none.
+            oldest_unread, _ = own_blocks.get(self._route.shard, (inf, inf))
+            later = {
+                (edge, sender): numbers
+                for edge in self._route.later_edges
+                for sender, numbers in readings.get(edge, NOTHING_SENT).blocks.items()
+            }
+            passage.learn(min(unpublished, oldest_unread), later)
+        return passage.passed
+
+    def _set_full(self, is_full: bool) -> None:
+        if is_full != self.is_full:
+            self.is_full = is_full
+            self._outgoing.note_full(self._edge, is_full)
