@@ -20,6 +20,7 @@ MODULES = (
     "cluster",
     "cluster_profile",
     "cluster_at_rest",
+    "ordinary_jobs",
     "memory",
     "console",
     "charts",
