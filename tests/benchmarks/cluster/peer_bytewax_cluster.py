@@ -11,17 +11,17 @@ import bytewax.operators as op
 from bytewax.connectors.files import DirSource
 from bytewax.dataflow import Dataflow
 from bytewax.testing import cluster_main
+from ephemeral_port_reserve import reserve
 
 from tests.benchmarks.report import alone, answer
 from tests.benchmarks.throughput.peer_bytewax import _TallySink
 from tests.benchmarks.throughput.tally import Tally
 from tests.benchmarks.throughput.workloads import itself, one_more, words
-from  import free_port
 
 
 def count_words(folder: Path, expected: int) -> float:
     """Return the seconds that two processes take, with their start."""
-    addresses = [f"127.0.0.1:{free_port()}" for _ in range(2)]
+    addresses = [f"127.0.0.1:{reserve('127.0.0.1')}" for _ in range(2)]
     began = perf_counter()
     with ThreadPoolExecutor() as pool:
         found = list(pool.map(lambda number: alone("peer_bytewax_cluster", folder, number, *addresses), range(2)))
