@@ -4,6 +4,8 @@ A shard is a copy of the graph that handles some of the keys. The coordinator ca
 sends the result to all shards. The credit is the number of items that the nodes after the edge work off in
 `_WORK_SECONDS`, judged by their measured speed, divided among the senders. A sender also finds its limit by itself, but
 only from the commits of checkpoints, and needs seconds to get from a few items to thousands.
+
+A *cheap* node is known to need only microseconds for an item, so it gets many before it has been measured.
 """
 
 from __future__ import annotations
@@ -14,12 +16,17 @@ from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, Credit
 from streamweave_lab.cluster.plan.shard_graph import exchange_name
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan
 from streamweave_lab.graph.drawing.shape import split_port
-from streamweave_lab.graph.facts import facts_of
+from streamweave_lab.graph.facts import Facts, facts_of
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 
 _WORK_SECONDS = 1.5
-_MAX_CREDIT = 50_000
-"""Items. Above this the speed of the store matters, which only commits show."""
+_MAX_CREDIT = 4_000_000
+_QUICK_CREDIT = 50_000
+"""Nodes that work off so many items are about as quick as the exchange, and so do not set the pace."""
+_ENOUGH_IF_CHEAP = 20_000
+"""The time of a cheap node counts from so many items on. Before that, it is mostly the fixed cost of small turns."""
+_UNMEASURED_IF_CHEAP = 200_000
+"""The credit for a cheap node until then."""
 _GROWTH_IF_MEASURED = 1000
 """A speed that was measured on few items is uncertain. So a node gets at most this many per finished item."""
 _GROWTH_IF_UNREACHED = 30
@@ -53,8 +60,10 @@ def credits_by_edge(plan: SpreadPlan, status: Status) -> dict[str, Credit]:
         is_young = node.busy_seconds + node.idle_seconds + node.blocked_seconds < _YOUNG_SECONDS
         may_be_busy = is_young or loads[receiver] >= _BUSY_LOAD
         # Whether the nodes after the edge set the pace, so that more items in flight would only wait.
-        is_slow = may_be_busy and item_limits[receiver] < _MAX_CREDIT
-        credit_by_edge[exchange_name(each.edge)] = Credit(total // sender_counts[sender], is_slow=is_slow)
+        is_slow = may_be_busy and item_limits[receiver] < _QUICK_CREDIT
+        credit_by_edge[exchange_name(each.edge)] = Credit(
+            total // sender_counts[sender], is_slow, sender_counts[sender]
+        )
     return credit_by_edge
 
 
@@ -66,13 +75,25 @@ def _item_limit(
     `later_limits` has the same number for each later node, by name.
     """
     items_done = sum(node.items_in.values()) - node.unfinished
-    if items_done <= 0 or node.seconds_each is None:
-        return inf if facts_of(plan.graph[node.name]).is_quick else 0.0
-    own_limit = _WORK_SECONDS / node.seconds_each if node.seconds_each else inf
-    limit = min(own_limit, _GROWTH_IF_MEASURED * items_done)
+    facts = facts_of(plan.graph[node.name])
+    if facts.is_quick:
+        return inf
+    limit: float
+    if items_done < _ENOUGH_IF_CHEAP and _is_cheap(facts, is_sink=node.role == "sink"):
+        limit = _UNMEASURED_IF_CHEAP
+    elif items_done <= 0 or node.seconds_each is None:
+        return 0.0
+    else:
+        limit = min(_WORK_SECONDS / node.seconds_each if node.seconds_each else inf, _GROWTH_IF_MEASURED * items_done)
     for edge in output_edges:
         limit = min(limit, _limit_through(edge, later_limits[edge.receiver], items_done))
     return limit
+
+
+def _is_cheap(facts: Facts, *, is_sink: bool) -> bool:
+    """Return whether a node runs no code of the user's, and waits neither for the clock nor for a server."""
+    needs_server = is_sink and not (facts.keeps or facts.file)
+    return not (facts.functions or facts.limits_rate or facts.postpones or needs_server)
 
 
 def _limit_through(edge: EdgeStatus, receiver_limit: float, items_done: int) -> float:

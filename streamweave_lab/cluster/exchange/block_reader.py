@@ -16,7 +16,7 @@ import asyncio
 import json
 import threading
 from collections import deque
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from copy import copy
 from functools import cached_property
@@ -123,6 +123,10 @@ class ShardBlocks:
         """Why a block cannot be decoded, or that the store has lost commits. The shard must not continue."""
         self.core: Core | None = None
         """The engine that runs the shard's nodes; None while the reader does not serve this shard."""
+        self.arrived = 0
+        """How many items have come in all."""
+        self.on_arrival: Callable[[], None] = lambda: None
+        """Is called on the loop after blocks have come."""
         self._loop = asyncio.get_running_loop()
         self._is_wakeup_scheduled = False
 
@@ -144,6 +148,7 @@ class ShardBlocks:
         """Add a block. From the thread that reads."""
         self.waiting[edge].append((sender, block))
         self.fetched[edge, sender] = block.number
+        self.arrived += block.items
         if not self._is_wakeup_scheduled:
             self._is_wakeup_scheduled = True
             soon_on(self._loop, self._wake_receives)
@@ -152,6 +157,7 @@ class ShardBlocks:
         self._is_wakeup_scheduled = False
         if self.core is not None and not self.core.halted:
             wake_receives(self.core)
+            self.on_arrival()
 
 
 class BlockReader:
@@ -165,8 +171,8 @@ class BlockReader:
         self.epochs: dict[int, int] = {}
         """By shard: the highest epoch in any listing, even if the store has lost it since."""
         self._shards: tuple[ShardBlocks, ...] = ()
-        self._listed = -inf, Listing(None, None, None)
-        """When the last query for a listing began, and its result."""
+        self.listing = Listing(None, None, None)
+        """The newest one."""
         self._changed_at = SYSTEM_CLOCK.now()
         self._query_began_at = inf
         """Infinity while no query is under way."""
@@ -189,11 +195,6 @@ class BlockReader:
     def hurry(self) -> None:
         """Poll often for a while, because blocks are likely to come."""
         self._changed_at = SYSTEM_CLOCK.now()
-
-    def listed_since(self, time: float) -> Listing | None:
-        """Return the newest listing of the store; None if its query began before `time`."""
-        at, listing = self._listed
-        return listing if at >= time else None
 
     @property
     def problem(self) -> str | None:
@@ -261,7 +262,7 @@ class BlockReader:
             self._query_began_at = inf
 
     def _list_blocks(self, db: Database) -> Listing:
-        _, listing = self._listed
+        listing = self.listing
         texts = tuple(db.execute(self._list, ("\n", self._graph) * 3).fetchone())
         if texts[:2] != listing.texts[:2]:  # a commit without blocks does not speed up the polling
             self.hurry()
@@ -270,7 +271,7 @@ class BlockReader:
             self.epochs |= {
                 shard: epoch for shard, epoch in listing.epochs.items() if epoch > self.epochs.get(shard, 0)
             }
-        self._listed = self._query_began_at, listing
+        self.listing = listing
         return listing
 
     def _fetch(self, db: Database, chunk: Sequence[_ListedBlock]) -> list[tuple[_ListedBlock, bytes]]:

@@ -32,12 +32,14 @@ class Credit(NamedTuple):
     """Each sender may safely have this many in flight."""
     is_slow: bool = False
     """Whether the nodes after the edge set the pace. More items would then only make a drain longer."""
+    senders: int = 1
+    """How many shards have items to send."""
 
     def stretched(self, factor: float) -> Credit:
-        """Return the credit for commits that are `factor` times rarer than usual, so that receivers stay as busy."""
+        """Return the credit for round trips of `factor` times the usual length, so that receivers stay as busy."""
         if self.is_slow or factor <= 1:
             return self
-        return Credit(int(self.items * min(factor, _MAX_STRETCH)))
+        return self._replace(items=int(self.items * min(factor, _MAX_STRETCH)))
 
 
 class _Departure(NamedTuple):
@@ -67,6 +69,8 @@ class Allowance:
         self.items = self._min_items = min_items
         """The present limit: how many items may be in flight."""
         self._departures: deque[_Departure] = deque()
+        self.round_trips = deque([0.0], maxlen=2)
+        """For how many seconds the last blocks were in flight."""
 
     def departed(self, now: float, sent: int, read: int) -> None:
         """Note that a block was closed. `sent` and `read` count all items until now."""
@@ -91,6 +95,7 @@ class Allowance:
             arrived = self._departures.popleft()
         if arrived is None:
             return
+        self.round_trips.append(now - arrived.at)
         # The lower bound keeps one quick block from raising the limit to more than 8 times the items that were read.
         travel_seconds = max(now - arrived.at, seconds / 8)
         # Without rounding up, a sender that may have one item on its way would need twice the speed to get a second.

@@ -20,7 +20,7 @@ _FLIGHT_COMMITS = 3
 _BLOCKS_IN_FLIGHT = 5
 """Only whole blocks count as read. With a single one, receivers would run out of work before their sender goes on."""
 _SMALL_BLOCK = 64
-"""The fewest items for each receiver in a block, on an edge with a fixed capacity."""
+"""The fewest items for each receiver in a block, unless a slow node sets the pace."""
 _HOP_SHARE = 0.5
 """The share by which each edge between shards on an item's path lengthens the allowed time in flight.
 
@@ -28,6 +28,12 @@ On each such edge, a block counts as read only when its last receiver has read i
 """
 _SLOW_HOP_SHARE = 0.05
 """The same if a slow node sets the pace. More items would then only delay a drain, which must finish them all."""
+_CREDIT_BYTES = 24_000_000
+"""The credits of an edge count up to this size. Above it the speed of the store matters, which only commits show."""
+_UNKNOWN_ITEM_BYTES = 500
+"""The size that is assumed for an item until a block has been encoded."""
+_ITEM_OVERHEAD_BYTES = 10
+"""Even the smallest item is as much work as so many bytes."""
 _MAX_UNPUBLISHED_BLOCKS = 1000
 """The most blocks that may wait for a commit, for each receiver. No other limit counts blocks without items."""
 
@@ -106,7 +112,7 @@ class FlowControl:
         in_flight = self._in_flight()
         if self._route.capacity is None:
             if (credit := outgoing.credits().get(self._edge)) is not None:
-                self._credit = credit.stretched(_FLIGHT_COMMITS * outgoing.commit_seconds / _FLIGHT_SECONDS)
+                self._credit = self._fitted(credit)
             outgoing.allowances[self._edge] = self._allowance.items
         self._allowance.learn(now, self._total_items - in_flight, self._flight_seconds(), is_slow=self._credit.is_slow)
         self._allowance.raise_to_credit(self._credit.items)
@@ -116,9 +122,18 @@ class FlowControl:
         )
         self._set_full(in_flight >= self._allowance.items or is_too_much)
 
+    def _fitted(self, credit: Credit) -> Credit:
+        """Return a credit for the present round trips and the size of the items."""
+        # A round trip includes the work on the items. With all of it, a credit would keep stretching itself.
+        seconds = max(_FLIGHT_COMMITS * self._outgoing.commit_seconds, 0.75 * min(self._allowance.round_trips))
+        credit = credit.stretched(seconds / _FLIGHT_SECONDS)
+        item_bytes = self._outgoing.item_bytes.get(self._edge, _UNKNOWN_ITEM_BYTES) + _ITEM_OVERHEAD_BYTES
+        return credit._replace(items=min(credit.items, _CREDIT_BYTES // (item_bytes * credit.senders)))
+
     def _block_size(self) -> int:
         """Return how many items are gathered, for all receivers together, before they are sealed."""
-        minimum = 1 if self._route.capacity is None else _SMALL_BLOCK * self._receivers
+        may_be_slow = self._credit.is_slow or self._credit.items < _SMALL_BLOCK
+        minimum = 1 if self._route.capacity is None and may_be_slow else _SMALL_BLOCK * self._receivers
         return max(min(self._allowance.items, MOST_IN_FLIGHT) // _BLOCKS_IN_FLIGHT, minimum)
 
     def _flight_seconds(self) -> float:

@@ -68,8 +68,10 @@ class Outgoing:
         """
         self.allowances: dict[str, int] = {}
         """By edge: how many items may be in flight. Commits save it, so that a takeover need not begin with few."""
+        self.item_bytes: dict[str, int] = {}
+        """By edge: the mean size of an item in the blocks that were published last."""
         self.is_full = False
-        """Whether sources wait for the receivers of an edge. Only a commit can let them continue."""
+        """Whether sources wait for the receivers of an edge. Only new `readings` let them continue."""
         self.commit_seconds = 0.5
         """The usual time between two commits of a shard. The longer it is, the more items must be on their way."""
         self.wake_pacer: Callable[[], None] = lambda: None
@@ -132,6 +134,10 @@ class Outgoing:
 
     def drop(self, edge: str, number: int) -> None:
         """Forget the blocks up to a number, because they have been published."""
+        published = [each for each in self._sealed.get(edge, ()) if each.number <= number]
+        if items := sum(each.items for each in published):
+            size = sum(len(block.data) for each in published for block in each.blocks.values())
+            self.item_bytes[edge] = size // items
         with self._sealed_lock:
             self._sealed[edge] = tuple(each for each in self._sealed.get(edge, ()) if each.number > number)
 

@@ -85,7 +85,7 @@ def test_a_source_with_one_split_does_not_share_its_allowance_with_shards_that_h
         shards = VirtualShards(plan := plan_spread(sw.Graph("slow", steps >> sw.Count("end")), 8), adapts=True)
         running = asyncio.create_task(shards.run())
         await asyncio.sleep(4)
-        [(items, _)] = credits_by_edge(plan, ShardedRun(plan, shards.runs).status()).values()
+        [(items, *_)] = credits_by_edge(plan, ShardedRun(plan, shards.runs).status()).values()
         await asyncio.gather(*(run.drain() for run in shards.runs.values()))
         await running
         return items

@@ -7,6 +7,7 @@ chooses between these cases:
 - A *regular* commit comes after each interval. The interval grows if commits are costly, and shrinks while the
   shard drains or its sources wait for other shards.
 - An *early* commit comes as soon as items wait for other shards, if commits are cheap and the worker has time to spare.
+  It also tells the senders of many items that these have been read, so that they can send more.
 - An *idle* shard, in which nothing has changed, makes no commit. `IdleShards` confirms its last one in the store.
 """
 
@@ -47,8 +48,9 @@ _CHEAP_SECONDS = 0.025
 """A shard whose commits take more processor time makes no early ones."""
 _EARLY_SECONDS = 0.04
 """The least time between a commit and an early one. After a slow commit it is twice the duration of that commit."""
-_BEHIND_SECONDS = 2.0
-"""For so long after its sources had to wait, a shard makes no early commits: smaller blocks would slow the others."""
+_MANY_ITEMS = 2000
+_MANY_SECONDS = 0.2
+"""The same for a shard that has taken in `_MANY_ITEMS` since its commit. Large blocks then matter more than latency."""
 
 
 class Pacer:
@@ -98,7 +100,7 @@ class _CommitLoop:
         self._outgoing = outgoing
         """The shard's items for other shards. It `is_full` while the sources wait for those shards to read."""
         self._blocks = blocks
-        """The items from other shards. Only its `error` and `progress` are used here."""
+        """The items from other shards."""
         self._changes = ChangeDetector(run)
         self._wakeup = asyncio.Event()
         """Set to end a sleep, because a commit may be due sooner."""
@@ -114,8 +116,8 @@ class _CommitLoop:
         """The time of the last commit, or of the last check that found nothing to commit."""
         self._publishing: asyncio.Task[None] | None = None
         """The last write of the splits' progress between two commits."""
-        self._full_at = -inf
-        """When the sources last waited for other shards; -inf if they never did."""
+        self._taken_at_commit = 0
+        """What `_count_taken` returned when the last commit began."""
         self._idle_period: IdlePeriod | None = None
         """None unless the shard is idle."""
         self._interval = pacer.base_interval
@@ -125,14 +127,14 @@ class _CommitLoop:
 
     async def run_forever(self) -> None:
         """Commit whenever that is due. Raises: StateError if a block cannot be decoded, or was lost."""
-        self._outgoing.wake_pacer = self._wakeup.set
+        self._outgoing.wake_pacer = self._blocks.on_arrival = self._wakeup.set
         self._run.observe(self._wake_on_run_event)
         try:
             while self._blocks.error is None:
                 self._wakeup.clear()
                 seconds = await self._commit_if_due()
                 self._publish_progress_if_due()
-                await self._sleep(seconds)
+                await self._sleep(min(seconds, _EARLY_SECONDS) if self._outgoing.is_full else seconds)
         finally:
             self._end_idle()
         raise self._blocks.error
@@ -153,9 +155,10 @@ class _CommitLoop:
         if state not in (State.RUNNING, State.DRAINING):
             self._end_idle()
             return self._interval
-        if self._outgoing.is_full:
-            self._full_at = now
-        is_urgent = self._outgoing.is_full or state is State.DRAINING
+        self._pass_on_readings()
+        is_urgent = state is State.DRAINING
+        if self._outgoing.is_full:  # a busy worker gains nothing by commits without items
+            is_urgent |= self._outgoing.has_items or not self._pacer.is_busy
         interval = self._interval / _URGENT_SPEEDUP if is_urgent else self._interval
         # The first items after an idle period need not wait, if the last commit is an interval ago.
         has_left_idle = self._idle_period is not None and self._outgoing.has_items
@@ -197,12 +200,18 @@ class _CommitLoop:
         return self._interval_began_at + interval - now
 
     def _earliest_early_commit(self) -> float:
-        """Return from when the items that wait for other shards may leave; infinity if only with a regular commit."""
+        """Return from when the shard may commit early; infinity if no other shard would gain by that."""
         pacer = self._pacer
-        if not (pacer.commits_early and self._outgoing.has_items) or median(self._processor_seconds) > _CHEAP_SECONDS:
+        has_many = self._count_taken() >= self._taken_at_commit + _MANY_ITEMS
+        is_awaited = self._outgoing.has_items or (has_many and self._blocks.arrived > 0)
+        if not (pacer.commits_early and is_awaited) or median(self._processor_seconds) > _CHEAP_SECONDS:
             return inf
-        after_own_commit = self._committed_at + max(_EARLY_SECONDS, 2 * self._last_commit_seconds)
-        return max(after_own_commit, pacer.next_early_at, self._full_at + _BEHIND_SECONDS)
+        pause = max(_MANY_SECONDS if has_many else _EARLY_SECONDS, 2 * self._last_commit_seconds)
+        return max(self._committed_at + pause, pacer.next_early_at)
+
+    def _count_taken(self) -> int:
+        """Return how many items have come from other shards, or were given to the Sends."""
+        return self._blocks.arrived + sum(runner.items_in["in"] for runner in self._send_runners)
 
     def _needs_commit(self, now: float) -> bool:
         if self._outgoing.has_items:
@@ -210,16 +219,22 @@ class _CommitLoop:
         # If `IdleShards` could not confirm the last commit, a real commit finds and reports the reason.
         if self._idle_period is not None and self._idle_period.is_unconfirmed:
             return True
-        return self._changes.needs_commit(now - self._committed_at) or self._have_receivers_advanced()
+        return self._changes.needs_commit(now - self._committed_at)
 
-    def _have_receivers_advanced(self) -> bool:
-        """Return whether a commit would tell the senders something new: there is room, or nobody needs more."""
+    def _pass_on_readings(self) -> None:
+        """Tell the Sends without a commit how far their receivers have read, or that those need no more."""
         outgoing = self._outgoing
-        listing = self._pacer.reader.listed_since(self._committed_at)  # the unread blocks in the store
-        if listing is None or not self._send_runners:
-            return False
-        # Readings say by edge how far the receivers have read. `outgoing` has those of the last commit.
-        return listing.readings(self._writer.shard, outgoing.later_edges) != outgoing.readings
+        listing = self._pacer.reader.listing  # the unread blocks in the store
+        # A listing from before the last commit lacks its blocks, which would seem to have been read.
+        if self._send_runners and listing.commits.get(self._writer.copy) == self._writer.number:
+            readings = listing.readings(self._writer.shard, outgoing.later_edges)
+            if readings != outgoing.readings:
+                outgoing.readings = readings
+                self._wake_sends()
+
+    def _wake_sends(self) -> None:
+        for runner in self._send_runners:
+            runner.wake_now()
 
     async def _commit(self) -> None:
         """Take a checkpoint, and adapt the interval to its cost."""
@@ -228,6 +243,7 @@ class _CommitLoop:
         pacer = self._pacer
         self._end_idle()
         self._changes.reset()
+        self._taken_at_commit = self._count_taken()
         await self._run.checkpointer.take("interval")
         self._committed_at = self._interval_began_at = SYSTEM_CLOCK.now()
         self._last_commit_seconds = self._committed_at - began
@@ -244,8 +260,7 @@ class _CommitLoop:
             self._idle_period = self._pacer.idle_shards.begin(self._writer)
             self._writer.every = max(self._interval, CONFIRM_SECONDS)
             # A Send looks at the readings of a commit at the next checkpoint. None will come now, so wake it.
-            for runner in self._send_runners:
-                runner.wake_now()
+            self._wake_sends()
 
     def _end_idle(self) -> None:
         if self._idle_period is not None:
