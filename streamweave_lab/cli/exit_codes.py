@@ -10,6 +10,7 @@ from enum import IntEnum
 from typing import TYPE_CHECKING
 
 from streamweave_lab.status.ending import dropped_at_end, ended_text, how_ended
+from streamweave_lab.status.shards.parts import is_of_standby
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import Status
@@ -50,6 +51,6 @@ def exit_code(status: Status, *, to_end: bool = False) -> Exit:
 
 def sentence(status: Status) -> str:
     """Return the command's last line, which says how the run ended."""
-    if status.cluster is not None and status.cluster.role == "standby" and status.state == "stopped":
+    if is_of_standby(status) and status.state == "stopped":
         return f"this standby of {status.graph} has ended, and has left the run as it is"
     return f"run {status.graph} {ended_text(status)}"

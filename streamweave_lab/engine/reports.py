@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from streamweave_lab.config.diff import Change
+from streamweave_lab.status.document import Status
+from streamweave_lab.status.ending import dropped_at_end, ended_text, how_ended
 from streamweave_lab.status.losses import Loss
 
 
@@ -98,3 +100,36 @@ class Reloaded:
     """Further remarks, such as a secret that was not restored."""
     refused_fields: tuple[str, ...] = field(default=(), compare=False, repr=False)
     """If values were refused: for each sentence of `refused`, the dotted name of its field, or "" if it has none."""
+
+
+def drain_report(last: Status, seconds: float) -> Drained:
+    """Return the report of a drain from the last Status of a run, which has no phases."""
+    dropped = dropped_at_end(last)
+    failure = f"run {last.graph!r} {ended_text(last)}" if last.state == "failed" else ""
+    # Without `last.drain`, the run had ended in another way before the drain.
+    has_items = any(edge.queued for edge in last.edges) or any(node.held for node in last.nodes)
+    is_finished = last.drain.complete if last.drain else not has_items
+    return Drained(
+        complete=is_finished and not dropped and not failure,
+        seconds=seconds,
+        phases={},
+        dropped=dropped,
+        held_by=last.drain.held_by if last.drain else (),
+        problem=last.checkpoint.problem if last.checkpoint else None,
+        losses=last.own_losses,
+        failure=failure,
+    )
+
+
+def suspend_report(last: Status, seconds: float) -> Checkpointed:
+    """Return the report of a suspend from the last Status of a run, which has no sizes."""
+    is_saved = how_ended(last) == "suspended"
+    return Checkpointed(
+        committed=is_saved,
+        id=last.checkpoint.last_id if last.checkpoint and is_saved else None,
+        epoch=last.epoch if is_saved else None,
+        seconds=seconds,
+        problem=None if is_saved else f"run {last.graph!r} {ended_text(last)}",
+        dropped=dropped_at_end(last),
+        losses=last.own_losses,
+    )

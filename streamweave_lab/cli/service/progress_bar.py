@@ -26,6 +26,7 @@ from streamweave_lab.engine.protocol import Run
 from streamweave_lab.showing import instant, printable_line
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.progress import percent_done, progress_of, progress_text
+from streamweave_lab.status.shards.parts import is_of_standby
 
 SECONDS_BETWEEN_UPDATES = 0.25
 
@@ -117,8 +118,7 @@ class Lines:
         """Print a line if the state has changed or another 10 % are done."""
         percent = percent_done(progress_of(status))
         stage = (status.state, (percent or 0) // 10)
-        is_of_standby = status.cluster is not None and status.cluster.role == "standby"  # it has no figures
-        if stage != self._printed_stage and not is_of_standby:
+        if stage != self._printed_stage and not is_of_standby(status):  # a standby has no figures
             self._printed_stage = stage
             share = "" if percent is None else f" ({percent}%)"
             line = f"{status.graph} {status.state}: {facts(status)}{share}"

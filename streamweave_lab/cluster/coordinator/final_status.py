@@ -10,17 +10,18 @@ returns the shards that have not reported an end.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from streamweave_lab.cluster.coordinator.roster import Roster
 from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.engine.events.event_log import Events
-from streamweave_lab.engine.reports import Checkpointed, Drained
+from streamweave_lab.engine.reports import Checkpointed, Drained, drain_report, suspend_report
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
 from streamweave_lab.state.outages import problem_code
 from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import DrainStatus, NodeStatus, Status
-from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of, how_ended
+from streamweave_lab.status.ending import error_of, failure_of, how_ended
 from streamweave_lab.status.losses import by_the_end, losses_text
 from streamweave_lab.status.progress import ProgressMeter
 
@@ -110,25 +111,13 @@ def drained(last: Status, roster: Roster, seconds: float) -> Drained:
     phases = {}
     if phases_by_shard:
         phases = {name: max(each[name] for each in phases_by_shard) for name in phases_by_shard[0]}
-    dropped = dropped_at_end(last)
-    if last.drain:
-        complete = last.drain.complete
-    else:  # the run had ended in another way before the drain
-        has_items = any(edge.queued for edge in last.edges) or any(node.held for node in last.nodes)
-        complete = not dropped and not has_items and last.state != "failed"
-    problem = last.checkpoint.problem if last.checkpoint else None
-    held_by = last.drain.held_by if last.drain else ()
-    return Drained(complete, seconds, phases, dropped, held_by, problem, losses=last.own_losses)
+    return replace(drain_report(last, seconds), phases=phases)
 
 
 def suspended(last: Status, roster: Roster, seconds: float) -> Checkpointed:
     """Return the report of a suspend from the last Status."""
-    dropped, losses = dropped_at_end(last), last.own_losses
-    if how_ended(last) != "suspended":
-        problem = last.events[0].message  # the newest event says how the run ended instead
-        return Checkpointed(committed=False, seconds=seconds, problem=problem, dropped=dropped, losses=losses)
+    report = suspend_report(last, seconds)
+    if not report.committed:
+        return replace(report, problem=last.events[0].message)  # the newest event says how the run ended instead
     size = sum(shard.answer.last_commit.bytes for shard in roster.shards.values() if shard.answer.last_commit)
-    newest = last.checkpoint.last_id if last.checkpoint else None
-    return Checkpointed(
-        committed=True, id=newest, epoch=last.epoch, seconds=seconds, bytes=size, dropped=dropped, losses=losses
-    )
+    return replace(report, bytes=size)

@@ -16,14 +16,14 @@ from pydantic import SecretBytes, SecretStr, ValidationError
 
 from streamweave_lab.config.history import History, Version
 from streamweave_lab.engine.questions.base import adapter
-from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
+from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped, drain_report, suspend_report
 from streamweave_lab.engine.verbs.table import VERBS
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RemoteError, StateError, UnreachableError
 from streamweave_lab.http.client.client import RefusedRequest
 from streamweave_lab.installation import VERSION
 from streamweave_lab.recording.past import Past
 from streamweave_lab.status.document import EventStatus, Status
-from streamweave_lab.status.ending import dropped_at_end, ended_text, how_ended
+from streamweave_lab.status.ending import dropped_at_end
 from streamweave_lab.status.losses import Loss
 from streamweave_lab.status.older import completed, refused_fields
 
@@ -53,30 +53,9 @@ def report(verb: str, result: Any) -> Any:
 
 def report_of_end(verb: str, last: Status, seconds: float) -> Drained | Checkpointed | Stopped:
     """Return the report of a drain, suspend or stop as far as the run's last Status has it: no phases and sizes."""
-    how, dropped, losses = how_ended(last), dropped_at_end(last), last.own_losses
-    sentence = f"run {last.graph!r} {ended_text(last)}"
     if verb == "stop":
-        return Stopped(seconds, dropped, losses=losses)
-    if verb == "suspend":
-        return Checkpointed(
-            committed=how == "suspended",
-            id=last.checkpoint.last_id if last.checkpoint and how == "suspended" else None,
-            epoch=last.epoch,
-            seconds=seconds,
-            problem=None if how == "suspended" else sentence,
-            dropped=dropped,
-            losses=losses,
-        )
-    return Drained(
-        complete=how in ("drained", "finished") and not dropped,
-        seconds=seconds,
-        phases={},
-        dropped=dropped,
-        held_by=last.drain.held_by if last.drain else (),
-        problem=last.checkpoint.problem if last.checkpoint else None,
-        losses=losses,
-        failure=sentence if how == "failed" else "",
-    )
+        return Stopped(seconds, dropped_at_end(last), losses=last.own_losses)
+    return suspend_report(last, seconds) if verb == "suspend" else drain_report(last, seconds)
 
 
 def history(document: Any) -> History:

@@ -25,6 +25,7 @@ from streamweave_lab.http.client.client import (
 )
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED, failure_of
+from streamweave_lab.status.shards.parts import is_of_standby
 
 SEARCH_SECONDS = 2.0
 """How long to look for a leader before the Status of another coordinator will do."""
@@ -116,7 +117,7 @@ class RunClient(HttpClient):
             raise LostError(f"another graph runs at {url} now, {status.graph!r}: attach to it again", sent=False)
         parts = status.cluster.parts if status.cluster else ()
         urls = [part.url for part in parts if part.role in ("coordinator", "standby")]
-        if len(urls) > 1 or _is_of_standby(status):
+        if len(urls) > 1 or is_of_standby(status):
             self.has_standby = True
             self._graph: str = status.graph
             kept = self._urls if None in urls else ()  # a restarted process names its address only after a moment
@@ -131,22 +132,17 @@ class RunClient(HttpClient):
         return None
 
 
-def _is_of_standby(status: Status) -> bool:
-    """Return whether a standby has made the Status. If it has ended, that says nothing about the run."""
-    return status.cluster is not None and status.cluster.role == "standby"
-
-
 def _surely_leads(status: Status) -> bool:
     """Return whether a Status is the leader's. A process without its store may have been deposed unawares."""
     if status.cluster is None:
         return True
     lacks_store = "lost_store" in status.causes or any(each.reaches_store is False for each in status.cluster.parts[:1])
-    return not (_is_of_standby(status) or _has_left_the_run(status) or lacks_store)
+    return not (is_of_standby(status) or _has_left_the_run(status) or lacks_store)
 
 
 def _has_left_the_run(status: Status) -> bool:
     """Return whether a coordinator has ended, but perhaps not its run: it was deposed, or suspended by a signal."""
-    if status.state not in ENDED or _is_of_standby(status):
+    if status.state not in ENDED or is_of_standby(status):
         return False
     if status.state == "failed" and (failure := failure_of(status)):
         return failure.code == "store_lost"
@@ -155,8 +151,8 @@ def _has_left_the_run(status: Status) -> bool:
 
 def _will_do(status: Status, before: Status | None) -> bool:
     """Return whether a Status may follow `before`. That of a standby has no figures, so it replaces no leader's."""
-    return not _is_of_standby(status) or before is None or _is_of_standby(before)
+    return not is_of_standby(status) or before is None or is_of_standby(before)
 
 
 def _rank(status: Status) -> tuple[bool, bool, int]:
-    return _surely_leads(status), not _is_of_standby(status), status.cluster.term if status.cluster else 0
+    return _surely_leads(status), not is_of_standby(status), status.cluster.term if status.cluster else 0

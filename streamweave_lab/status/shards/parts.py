@@ -44,9 +44,14 @@ def links_of(part: PartStatus) -> dict[str, bool | None]:
     return {"store": part.reaches_store, "scheduler": part.reaches_scheduler}
 
 
+def is_of_standby(status: Status) -> bool:
+    """Return whether a standby has made the Status. If it has ended, that says nothing about the run."""
+    return status.cluster is not None and status.cluster.role == "standby"
+
+
 def stands_by(status: Status) -> bool:
     """Return whether the Status is that of a standby that waits for its turn."""
-    return status.cluster is not None and status.cluster.role == "standby" and status.state not in ENDED
+    return is_of_standby(status) and status.state not in ENDED
 
 
 def _unreached_by(part: PartStatus) -> set[str]:
