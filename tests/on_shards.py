@@ -40,6 +40,10 @@ NOT_COMPARED = {
     "test_a_result_is_right_unless_the_run_warns_and_the_advised_lags_make_it_right",
     "test_each_source_is_raised_by_what_its_own_items_need",
     "test_by_arrival_one_warning_says_that_items_came_before_their_row",
+    # Items and watermarks of several shards meet before timers without in_order, so either may come first. The run warns.
+    "test_timers_agree_with_plain_python_behind[Deduplicate-1]",
+    "test_behind_a_join_by_event_time_timers_do_not_depend_on_which_source_is_faster",
+    "test_a_folder_gives_the_timers_of_its_merged_files",
     # Shards divide the files, whose rows are further out of order than the lag.
     # See docs/operate/runs.md.
     "test_a_row_is_late_exactly_if_it_is_late_in_its_own_file",
@@ -77,6 +81,7 @@ NOT_COMPARED = {
     # Outside the package, the private names of its sinks have other meanings, so their files cannot be copied.
     "test_subclasses_that_use_every_later_name_work_like_their_bases",
     # A Queue is refused on shards.
+    "test_a_queue_gives_the_same_timers",
     "test_a_closed_queue_runs_to_its_end_and_an_open_one_is_refused",
     # The test would notice the repetition, in a traceback or in a file.
     "test_an_error_of_a_start_has_the_frames_of_the_caller_and_the_method_that_was_called",

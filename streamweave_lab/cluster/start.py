@@ -21,6 +21,7 @@ from streamweave_lab.cluster.cluster_run import ClusterRun
 from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 from streamweave_lab.cluster.find_scheduler import Cluster, Scheduler, scheduler_in
 from streamweave_lab.cluster.messages import Job
+from streamweave_lab.cluster.plan.order import show_order_warning
 from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS, SpreadPlan, plan_spread
 from streamweave_lab.cluster.resuming.beginning import Beginning
 from streamweave_lab.cluster.resuming.shard_state import find_head
@@ -91,6 +92,7 @@ def start_on_workers(
     coordinator = Coordinator(job, pool, beginning, is_shared=cluster is not None, may_stand_by=standby)
     # Important events become warnings if nothing else shows them.
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))
+    coordinator.events.observe(partial(show_order_warning, graph.name))
     if line := carried.added_to(""):
         say_under_the_cell(graph.name, line)
     coordinator.events.observe(partial(_correct_what_is_kept, graph.name, [each for _, each, _ in carried.events()]))

@@ -20,6 +20,7 @@ from streamweave_lab.cluster.exchange.flow import Credit
 from streamweave_lab.cluster.exchange.split_progress import split_progress_of
 from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.plan.hot_keys import hot_shards, summaries_of
+from streamweave_lab.cluster.plan.order import order_warnings, show_order_warning
 from streamweave_lab.cluster.plan.shard_graph import graph_of_shard
 from streamweave_lab.cluster.plan.spread import SpreadPlan, plan_spread
 from streamweave_lab.cluster.shard.writer import ShardWriter
@@ -44,6 +45,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.values.tabular import from_run
 from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.losses import warns_of_order
 from streamweave_lab.status.shards.combined import combine
 
 if TYPE_CHECKING:
@@ -102,7 +104,7 @@ class ShardedRun(AnyRun):
     def status(self) -> Status:
         """Return the sums over all shards."""
         statuses = {shard: run.status() for shard, run in self.shards.items()}
-        sums = combine(self.graph, statuses, places=self.spread.places, advice=self.spread.advice())
+        sums = combine(self.graph, statuses, places=self.spread.places, advice=self.spread._advice_on_keys())
         keys = {shard: summaries_of(run) for shard, run in self.shards.items()}
         return sums.model_copy(update={"hot_shards": hot_shards(self.spread, statuses, keys)})
 
@@ -133,6 +135,12 @@ def run_shards_to_end(graph: Graph, config: Config | None, shards: int) -> Shard
     ended = run_here(cluster.run, cluster.stop, is_virtual=True, nodes=graph)
     for run in ended.shards.values():
         raise_failure(run)
+    if risks := ended.spread._order_risks():
+        statuses = {shard: run.status() for shard, run in ended.shards.items()}
+        warned = {each.node for each in ended.events if warns_of_order(each.event, each.level)}
+        for warning in order_warnings(risks, statuses, at=ended._first.status().started_at or 0.0):
+            if warning.node not in warned:
+                ended._first.execution.events.adopt(warning)
     return ended
 
 
@@ -268,6 +276,7 @@ class VirtualShards:
         if event.message not in self._told:
             self._told.add(event.message)
             warn_if_unwatched(self.plan.graph.name, event)
+            show_order_warning(self.plan.graph.name, event)
 
     async def _update_credits(self) -> None:
         """Tell the shards how many items they may have in flight, as a coordinator does."""

@@ -86,6 +86,15 @@ class Facts(NamedTuple):
     lineage: Literal["item", "kept items", "joined windows", "windows", "running", "key", "unknown"] = "unknown"
     """Of which items a result is made. `engine/tracing/lineage.py` has the rule for each kind."""
 
+    # --- The order of items. `cluster/plan/order.py` warns by these. ---
+
+    by_arrival: bool | None = False
+    """Whether another order of arrival is known to change its final results; None if the user's code decides that."""
+    order_remedy: str = ""
+    """How to make it go by event time, if it has an option for that."""
+    sorts: bool = False
+    """Whether it sends its results in the order of event time, however its items arrive."""
+
     # --- Items that it holds. ---
 
     waits_for: Literal["frontier", "clock", "partner"] | None = None

@@ -21,7 +21,7 @@ from streamweave_lab.config.form import value_at
 from streamweave_lab.engine.readings.frame_numbers import NODE_STATES, Numbers, or_nan
 from streamweave_lab.showing import show
 from streamweave_lab.status.counters import DECLARED
-from streamweave_lab.status.diagnosis.conditions import disorder_at, sentences_on
+from streamweave_lab.status.diagnosis.conditions import disorder_at, mixed_by_shards, sentences_on
 from streamweave_lab.status.diagnosis.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
 from streamweave_lab.status.document import ConfigStatus, EventStatus, Status, WorkAhead, shards_text
 from streamweave_lab.status.ending import ENDED, ending
@@ -144,7 +144,8 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         "behind": source_lags(summary),
         "columns": summary.columns_notes,
         "counts": _counts(summary),
-        "disorder": [
+        "disorder": [each.text for each in mixed_by_shards(status)]
+        + [
             each.text
             for node, counts in sorted(summary.counts.items())
             for each in disorder_at(node, counts["out_of_order"], summary.traits[node])

@@ -129,7 +129,7 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
         self._set_key_expiry(expire_after)
 
     def __streamweave_facts__(self) -> Facts:
-        return Facts(reads=(Read(self._key, Use.KEY),), keeps="latest", contents=lambda: self._items)
+        return Facts(reads=(Read(self._key, Use.KEY),), keeps="latest", by_arrival=True, contents=lambda: self._items)
 
     @property
     def items(self) -> dict[Any, T]:

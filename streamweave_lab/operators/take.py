@@ -52,7 +52,9 @@ class Take(Step[T, T]):
         self._n = n
 
     def __streamweave_facts__(self) -> Facts:
-        return Facts(reads=(), sends="items", multiplies=False, drops="had its items already", lineage="item")
+        return Facts(
+            reads=(), sends="items", multiplies=False, drops="had its items already", by_arrival=True, lineage="item"
+        )
 
     def opened(self) -> None:
         """Start counting."""
@@ -210,6 +212,7 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
             sends="items",
             multiplies=False,
             drops="dropped it as a duplicate",
+            by_arrival=True,
             lineage="item",
         )
 

@@ -18,6 +18,13 @@ from streamweave_lab.status.lateness.figures import LateFigures
 
 LOSS_WARNINGS = frozenset({"node.late_dropped", "node.items_dropped", "node.partly_late"})
 """The events that warn of a loss, once for each node and cause."""
+SHARD_ORDER = "data.shard_order"
+"""The event which warns that shards change the order of a node's items."""
+
+
+def warns_of_order(event: str, level: str) -> bool:
+    """Return whether an event warns that a node goes by the order of arrival. One for each node is enough."""
+    return level == "warning" and event in (SHARD_ORDER, "data.out_of_order", "data.arrival_order")
 
 
 def warns_of_data(event: str, level: str) -> bool:

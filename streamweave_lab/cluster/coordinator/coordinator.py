@@ -137,7 +137,8 @@ class Coordinator:
         self.heartbeats = Heartbeats(self.workers, self.job, self.events, self._note_answer, self.store.confirm_lease)
         self.fixed_shards = fixed_shards(job.plan)
         """The shards that must not be moved to another worker."""
-        self._advice = job.plan.advice()  # shown in the Status
+        self._advice = job.plan._advice_on_keys()  # shown in the Status
+        self.order_risks = job.plan._order_risks()
 
     # --- For the methods of ClusterRun ---
 

@@ -15,11 +15,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from inspect import getclosurevars, isfunction
-from itertools import cycle
+from itertools import chain, cycle
 from typing import Any, Literal
 
 from streamweave_lab.cluster.exchange import Marks
 from streamweave_lab.cluster.plan.keys import KEY_GROUPS
+from streamweave_lab.cluster.plan.order import OrderRisk, risks_behind, risks_of_timers
 from streamweave_lab.cluster.user_code.classes import SentClasses
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.splits.in_splits import InSplits
@@ -99,6 +100,22 @@ class SpreadPlan:
         return vars(self)
 
     def advice(self) -> dict[str, str]:
+        """Return, by node, what may be wrong or slow on shards, and the remedy.
+
+        It names the nodes that go by the order of their items behind a divided source, and those that run on one shard.
+        """
+        advice = {risk.node.name: risk.sentence for risk in self._order_risks()}
+        for name, sentence in self._advice_on_keys().items():
+            advice[name] = f"{advice.get(name, '')} {sentence}".lstrip()
+        return advice
+
+    def _order_risks(self) -> tuple[OrderRisk, ...]:
+        """Return one risk for each node whose results may differ from those of one loop. A source's is preferred."""
+        risks = [risks_of_timers(self.graph, each.edge) for each in self.exchanged if each.marks != "equal"]
+        risks += [risks_behind(self.graph, parts[0]) for parts in self.parts.values()]
+        return tuple({risk.node.name: risk for risk in chain(*risks)}.values())
+
+    def _advice_on_keys(self) -> dict[str, str]:
         """Return, for each node that runs on one shard because it has no key, a sentence on how to make it faster."""
         alone = {
             node.name: _why_on_one_shard(node)

@@ -27,7 +27,7 @@ from streamweave_lab.graph.checks.user_functions import kind_of
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item
 from streamweave_lab.showing import printable, show_text, show_traceback
 from streamweave_lab.status.document import EndCause, EventStatus
-from streamweave_lab.status.losses import LOSS_WARNINGS, Loss, by_the_end, leftovers_text, losses_text
+from streamweave_lab.status.losses import LOSS_WARNINGS, Loss, by_the_end, leftovers_text, losses_text, warns_of_order
 
 Observer = Callable[[str, EventStatus, float], None]
 """Gets the name of the run, the event, and the real wall time."""
@@ -155,7 +155,7 @@ class Events:
         """Why the run ends, if another replaces it: "replaced by a newer run of …". The last event begins with this."""
         self._observers: list[Observing] = []
         self._last_refusal_by_node: dict[str, _RefusalEvent] = {}
-        self._seen_messages: set[str] = set()
+        self._told: set[str] = set()
         self._held_back: list[EventStatus] | None = None
         """During `changing_state`: the events that the observers have yet to get. Otherwise None."""
 
@@ -266,10 +266,12 @@ class Events:
 
     def adopt(self, entry: EventStatus) -> None:
         """Add an event that is already redacted, such as one from a worker."""
-        if entry.event in _ONCE_PER_MESSAGE:
-            if entry.message in self._seen_messages:
+        is_about_order = warns_of_order(entry.event, entry.level)
+        if is_about_order or entry.event in _ONCE_PER_MESSAGE:
+            topic = f"order at {entry.node}" if is_about_order else entry.message
+            if topic in self._told:
                 return
-            self._seen_messages.add(entry.message)
+            self._told.add(topic)
         older = self.newest
         recent_messages = (each.message for each in older if entry.at - each.at < _FAILOVER_SECONDS)
         if entry.event in _ONCE_PER_FAILOVER and entry.message in recent_messages:

@@ -208,6 +208,7 @@ class Debounce(_ClockStep[T], WaitsForItems):
             sends="items",
             multiplies=False,
             drops="replaced it by a later item",
+            by_arrival=True,
             lineage="kept items",
             waits_for="clock",
         )

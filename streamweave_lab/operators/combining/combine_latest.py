@@ -138,6 +138,9 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
             sends="rows" if self._flat else "unknown",
             matches_keys=True,
             lineage="kept items",
+            by_arrival=not self._in_order,
+            order_remedy="set in_order=True",
+            sorts=self._in_order,
             waits_for="frontier",
             sends_held=True,
         )

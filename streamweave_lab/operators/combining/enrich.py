@@ -149,6 +149,9 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             sends="rows" if self._flat else "unknown",
             matches_keys=True,
             lineage="kept items",
+            by_arrival=not self._as_of,
+            order_remedy="set as_of=True",
+            sorts=self._as_of,
             waits_for="frontier",
             sends_held=True,
         )

@@ -376,7 +376,7 @@ class WindowJoin(_Join[L, R, P]):
         self._advance_by_windows(size, hold)
 
     def __streamweave_facts__(self) -> Facts:
-        return super().__streamweave_facts__()._replace(lineage="joined windows")
+        return super().__streamweave_facts__()._replace(lineage="joined windows", sorts=True)
 
     def opened(self) -> None:
         """Start without windows."""

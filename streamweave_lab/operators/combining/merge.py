@@ -62,6 +62,7 @@ class Merge(Step[T, T], HoldingNode):
             sends="items",
             multiplies=False,
             depends_on_order=False,
+            sorts=True,
             lineage="kept items",
             waits_for="frontier",
             postpones=True,
@@ -172,6 +173,7 @@ class Zip(Node, Outlet[P], Generic[L, R, P]):
             sends="rows" if self._flat else "unknown",
             lineage="kept items",
             waits_for="partner",
+            by_arrival=True,
             postpones=True,
         )
 

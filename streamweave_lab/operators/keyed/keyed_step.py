@@ -142,6 +142,9 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     def __streamweave_facts__(self) -> Facts:
         return Facts(
             lineage="key",
+            by_arrival=False if self.in_order else None,
+            order_remedy=f"set in_order=True in the class {self.kind}",
+            sorts=self.in_order,
             changes_in_place=True,
             initials=lambda: initials_in(type(self)),
             waits_for="frontier",

@@ -13,18 +13,9 @@ from typing import Any
 
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.folds.reads import folds_by_arrival
 from streamweave_lab.operators.windows.sizes import Sliding, Tumbling
 from streamweave_lab.operators.windows.window_state import WindowOptions
-
-
-def folds_by_arrival(how: object) -> list[str]:
-    """Return the names of the aggregates (*folds*) in a Window's `how` whose result depends on arrival order."""
-    if not isinstance(how, Fold):
-        return []
-    folds = how.parts.values() if how.parts else [how]  # a fold with parts stands for several aggregates
-    names = {fold.name for fold in folds}
-    return sorted(names & {"first", "last"})
 
 
 def warn_of_arrival_order(node: Node, how: object) -> None:

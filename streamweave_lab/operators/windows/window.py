@@ -41,11 +41,17 @@ from streamweave_lab.operators.keyed.table import HasTables, Table
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import copy_state, returns_copy
 from streamweave_lab.operators.values.exact_time import last_instant
-from streamweave_lab.operators.windows.arrival_order import ArrivalOrder, folds_by_arrival
+from streamweave_lab.operators.windows.arrival_order import ArrivalOrder
 from streamweave_lab.operators.windows.calendar import Calendar
 from streamweave_lab.operators.windows.counting import CountingState
 from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
-from streamweave_lab.operators.windows.folds.reads import may_keep_items, reads_of
+from streamweave_lab.operators.windows.folds.reads import (
+    folds_by_arrival,
+    goes_by_arrival,
+    may_keep_items,
+    order_remedy,
+    reads_of,
+)
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, learned_by_all
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold
 from streamweave_lab.operators.windows.late_rule import LateRule
@@ -304,6 +310,9 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
             columns=self._options.layout.names if self._options.layout else None,
             resends=self._options.resends,
             lineage="windows",
+            by_arrival=isinstance(self._size, Counting) or goes_by_arrival(how),
+            order_remedy="" if isinstance(self._size, Counting) else order_remedy(how),
+            sorts=type(self._size) not in _WAITS_FOR,
             changes_in_place=isinstance(how, Fold) and how.changes_in_place,
             initials=lambda: {"the aggregate": how} if isinstance(how, Fold) else {},
             waits_for=_WAITS_FOR.get(type(self._size), "frontier"),

@@ -15,6 +15,7 @@ from streamweave_lab.status.diagnosis.causes import trouble_of
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.lag import falls_behind, is_behind, lag_sentence
+from streamweave_lab.status.losses import SHARD_ORDER
 from streamweave_lab.status.shards.parts import broken_parts
 from streamweave_lab.status.shards.problems import hot_shard_warnings, lost_quorum, shard_troubles
 
@@ -90,6 +91,15 @@ def disorder_at(node: str, items: int | None, traits: tuple[str, ...]) -> Iterat
         yield Condition("items out of order", text, {"node": node, "items": items})
 
 
+def mixed_by_shards(status: Status) -> list[Condition]:
+    """Return the nodes that go by the order of their items, which several shards have read."""
+    return [
+        Condition("items out of order", event.message, {"node": event.node})
+        for event in status.events
+        if event.event == SHARD_ORDER
+    ]
+
+
 _RULES: dict[Topic, Callable[[Status], Iterable[Condition]]] = {
     "ready": reasons_of,
     "node": lambda status: filter(None, map(trouble_of, status.nodes)),
@@ -103,6 +113,7 @@ _RULES: dict[Topic, Callable[[Status], Iterable[Condition]]] = {
     "standstill": _standstill,
     "lag": _lags,
     "disorder": lambda status: (
-        each for node in status.nodes for each in disorder_at(node.name, node.out_of_order, node.traits)
+        *mixed_by_shards(status),
+        *(each for node in status.nodes for each in disorder_at(node.name, node.out_of_order, node.traits)),
     ),
 }

@@ -90,7 +90,7 @@ class PostgresTable(DestinationSink):
         check_table(self, self.columns, self.key, self.mode)
 
     def __streamweave_facts__(self) -> Facts:
-        return Facts(reads=(), replaces_by=self.key)
+        return Facts(reads=(), replaces_by=self.key, by_arrival=bool(self.key))
 
     def destination(self) -> Destination:
         """Return the object that writes to the table. It does not connect yet."""

@@ -89,7 +89,7 @@ class SQLiteTable(DestinationSink):
         self._check_arguments()
 
     def __streamweave_facts__(self) -> Facts:
-        return Facts(reads=(), file=self.path, replaces_by=self.key)
+        return Facts(reads=(), file=self.path, replaces_by=self.key, by_arrival=bool(self.key))
 
     def _check_arguments(self) -> None:
         if self.commit not in ("checkpoint", "batch"):

@@ -1,4 +1,4 @@
-"""What a fold (an aggregate) reads from items, for the facts of the node that has it."""
+"""What a fold (an aggregate) reads from items, and whether their order matters, for the facts of its node."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 from streamweave_lab.graph.facts import ANY_FIELD, Read
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.fields.uses import Use
-from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
 
 _USE_BY_FOLD = {
     "count": Use.TESTS_MISSING,
@@ -38,3 +38,25 @@ def may_keep_items(fold: Fold[Any, Any]) -> bool:
     if fold.parts:
         return any(map(may_keep_items, fold.parts.values()))
     return fold.name in ("", "min_by", "max_by")
+
+
+def folds_by_arrival(how: object) -> list[str]:
+    """Return the names of the aggregates (*folds*) in a Window's `how` whose result depends on arrival order."""
+    if not isinstance(how, Fold):
+        return []
+    folds = how.parts.values() if how.parts else [how]  # a fold with parts stands for several aggregates
+    names = {fold.name for fold in folds}
+    return sorted(names & {"first", "last"})
+
+
+def goes_by_arrival(how: object) -> bool | None:
+    """Return whether the result of `how` depends on the order of arrival; None if the user's code decides that."""
+    if folds_by_arrival(how):
+        return True
+    is_built_in = isinstance(how, Fold) and not any(map(is_users_fold, how.parts.values() if how.parts else [how]))
+    return False if is_built_in else None
+
+
+def order_remedy(how: object) -> str:
+    """Return how to make the folds in `how` go by time; "" if none has an option for that."""
+    return " and ".join(f"name the field of the time in sw.{name}(…, by=)" for name in folds_by_arrival(how))
