@@ -40,7 +40,7 @@ NOT_COMPARED = {
     "test_a_result_is_right_unless_the_run_warns_and_the_advised_lags_make_it_right",
     "test_each_source_is_raised_by_what_its_own_items_need",
     "test_by_arrival_one_warning_says_that_items_came_before_their_row",
-    # Items and watermarks of several shards meet before timers without in_order, so either may come first. The run warns.
+    # Items and watermarks of several shards meet before timers without in_order, in either order. The run warns.
     "test_timers_agree_with_plain_python_behind[Deduplicate-1]",
     "test_behind_a_join_by_event_time_timers_do_not_depend_on_which_source_is_faster",
     "test_a_folder_gives_the_timers_of_its_merged_files",

@@ -333,7 +333,7 @@ class Feed:
             status.reasons,
             status.stale_seconds is None,
             status.events[:1],
-            status.bottleneck_node,
+            status.bottleneck_node or status.bottleneck_edge,
             status.standstill,
             status.frontier_split,
             self._edited,

@@ -56,10 +56,11 @@ class Trend:
         return [node.name for node in behind if (node.backlog or 0) >= (self.before.node(node.name).backlog or 0)]
 
     def bottlenecks(self) -> list[str]:
-        """Return the node that slows the run down at the later moment; an empty list if all nodes keep up."""
+        """Return the node or exchange that slows the run down at the later moment; none if all nodes keep up."""
         after = self.after
         is_old_release = after.state == "running" and all(node.load is None for node in after.nodes)
-        name = self._bottleneck_of_old_release() if is_old_release and self.seconds > 0 else after.bottleneck_node
+        reported = after.bottleneck_node or after.bottleneck_edge
+        name = self._bottleneck_of_old_release() if is_old_release and self.seconds > 0 else reported
         return [] if name is None else [name]
 
     def _bottleneck_of_old_release(self) -> str | None:

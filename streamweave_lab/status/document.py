@@ -604,7 +604,8 @@ class Status(_Document):
     4. An async source that has a `total` or `backlog` brought too little: it is that source. Without these, the run
        cannot tell a slow source from one that has no items.
 
-    Otherwise it is None, because all nodes keep up with their input.
+    Otherwise it is None, because all nodes keep up with their input. It is also None if the exchange between shards
+    takes a third of the time, and more than any node. Then `bottleneck_edge` is itself the limit.
     """
     bottleneck_why: str | None = None
     """The end of the sentence in `bottleneck`, which gives the reason."""

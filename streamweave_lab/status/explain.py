@@ -182,8 +182,8 @@ def _explain_lags(status: Status) -> Iterator[Explanation]:
             text += "; these are the last known items, because its server is away"
         elif status.state == "paused":
             text += "; the run is paused"
-        elif status.bottleneck_node is not None:
-            text += f"; {status.bottleneck_node} sets the pace"
+        elif slowest := status.bottleneck_node or status.bottleneck_edge:
+            text += f"; {slowest} sets the pace"
         facts = {
             "cause": cause,
             "source": node.name,

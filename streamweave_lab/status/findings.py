@@ -62,7 +62,7 @@ def marks(status: Status) -> dict[str, str]:
     found = {
         each.facts["node"]: f"needs {duration(each.facts['seconds'])}" for each in conditions_of(status, "waiting")
     }
-    found |= {each.facts["node"]: "bottleneck" for each in conditions_of(status, "bottleneck")}
+    found |= {each.facts["node"]: "bottleneck" for each in conditions_of(status, "bottleneck") if each.facts["node"]}
     for cause, _, facts in conditions_of(status, "standstill"):
         silent = "silent" if facts["split"] is None else "quiet split"
         found[facts["node"]] = silent if cause == "silent source" else cause

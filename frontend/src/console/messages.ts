@@ -60,7 +60,7 @@ export interface Summary {
   reasons: string[];
   causes?: string[];
   stale?: number | null;
-  /** The sentence about the bottleneck, the edge on which items wait for it, and its name. */
+  /** The sentence about the bottleneck, the edge on which items wait for it, and its name if it is a node. */
   bottleneck?: string | null;
   slow_edge?: string | null;
   slowest?: string | null;

@@ -4,6 +4,7 @@ import { button, h, type Part, setAttribute, setLongText, setStyle, setText, set
 import { causeOf, endOf, findingsAt } from "./findings.js";
 import { about, bareTime, count, counted, duration, eventTime, isDate, percent, rate, shortCount } from "./format.js";
 import { sum } from "./frames.js";
+import { nodeOf } from "./layout.js";
 import type { Selection } from "./selection.js";
 import { sparkline } from "./sparkline.js";
 import type { Store } from "./store.js";
@@ -74,12 +75,14 @@ function throughputTile(store: Store): Part {
 function bottleneckTile(store: Store): Part {
   const { element, set } = tile("Bottleneck");
   const update = () => {
-    const { slowest, slow_why, state } = store.summary;
+    const { slowest, slow_edge, slow_why, state } = store.summary;
     const index = store.topology.nodes.findIndex(({ name }) => name === slowest);
-    setAttribute(element, "data-found", index >= 0);
+    setAttribute(element, "data-found", index >= 0 || Boolean(slow_edge));
     if (slowest && index >= 0) {
       const why = slow_why?.replaceAll(" -> ", " → ") ?? "";
       set(slowest, workOf(store.node(index)), why, findingsAt(store.summary, slowest).join(" "));
+    } else if (slow_edge) {
+      set(slow_edge.split(" -> ").map(nodeOf).join(" → "), "", slow_why ?? "", slow_why ?? "");
     } else if (store.over) set("none", "", "the run has ended");
     else set("none", "", state === "paused" ? "the run is paused" : "all nodes keep up");
   };

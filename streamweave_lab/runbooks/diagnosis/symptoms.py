@@ -247,6 +247,8 @@ def _pace_symptoms(status: Status) -> Iterator[Symptom]:
             yield Symptom(Cause.STUCK, slow.name, evidence, min_patiences=LONG_PATIENCES)
             return
         yield _slow_node_symptom(status, slow, sources)
+    elif slow is None and status.bottleneck_edge:  # the exchange between shards
+        yield _slow_node_symptom(status, None, sources)
     for source in filter(falls_behind, sources):
         yield Symptom(
             Cause.LAG_GROWS,
@@ -258,13 +260,13 @@ def _pace_symptoms(status: Status) -> Iterator[Symptom]:
         )
 
 
-def _slow_node_symptom(status: Status, slow: NodeStatus, sources: list[NodeStatus]) -> Symptom:
+def _slow_node_symptom(status: Status, slow: NodeStatus | None, sources: list[NodeStatus]) -> Symptom:
     """Return the symptom for a bottleneck. With only finite inputs it is a hint: some node always sets that pace."""
-    cost = f"it needs {slow.seconds_each:.3g} s for an item" if slow.seconds_each else ""
+    cost = f"it needs {slow.seconds_each:.3g} s for an item" if slow and slow.seconds_each else ""
     sentences = (bottleneck(status).sentence, cost, *sentences_on(status, "lag", "hot"))
     return Symptom(
         Cause.SLOW_NODE,
-        slow.name,
+        slow.name if slow else None,
         tuple(filter(None, sentences)),
         min_patiences=1,
         is_hint=all(map(_has_finite_input, sources)),

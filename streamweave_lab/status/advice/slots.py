@@ -297,10 +297,10 @@ class Throughput:
         if (trouble := trouble_of(node)) is not None:
             return Finding("did not help", f"{figures}; {trouble.text}", after)
         gain = after / self.before
-        other = None if last.bottleneck_node == name else last.bottleneck_node
+        other = None if last.bottleneck_node == name else last.bottleneck_node or last.bottleneck_edge
         has_room = (node.load or 0.0) < _FULL
         calls_are_slower = gain < _GAIN and _call_seconds(node) >= 2 * self._call_seconds
-        if has_room and last.bottleneck_node is None and not calls_are_slower:
+        if has_room and not (last.bottleneck_node or other) and not calls_are_slower:
             return Finding("cured", f"{figures}; it keeps up now", after)
         # If only the rate speaks for the change, it must be clearly higher. Few calls give a rough one.
         least_gain = _GAIN if other else _least_gain(self._calls_before, calls, self._factor)

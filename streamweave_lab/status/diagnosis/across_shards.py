@@ -17,12 +17,20 @@ from math import inf
 from typing import Any
 
 from streamweave_lab.graph.drawing.shape import split_port
-from streamweave_lab.status.diagnosis.bottleneck import EdgeUse, NodeUse, bottleneck_fields, find_bottleneck
+from streamweave_lab.status.diagnosis.bottleneck import Bottleneck, EdgeUse, NodeUse, bottleneck_fields, find_bottleneck
 from streamweave_lab.status.diagnosis.causes import trouble_of
 from streamweave_lab.status.diagnosis.in_flight import Workload, gain_of, work_ahead
 from streamweave_lab.status.diagnosis.standstill import LOSING, SILENT_SECONDS, first_of, quiet_split, silent_splits
 from streamweave_lab.status.document import EdgeStatus, HoldingSplit, NodeStatus, Standstill, Status
 from streamweave_lab.status.shards.splits import has_items, holding_split
+
+_MOST = 0.5
+_LEAST_SHARE = 1 / 3
+"""The exchange between shards is no bottleneck while it takes less of the time than this."""
+_SLOW_EXCHANGE = (
+    "the exchange between shards takes more time than any node; send fewer items and fields on this edge, "
+    "use fewer shards= or one loop, and check that the store is quick and the machines have processor time to spare"
+)
 
 
 class Loads:
@@ -54,6 +62,11 @@ class Loads:
         """Return the load of a node in its busiest place; None if no shard knows it."""
         return min(1.0, max(loads.values())) if (loads := self._loads.get(node)) else None
 
+    def on_busiest_loop(self, nodes: Sequence[NodeStatus]) -> float:
+        """Return the largest share of a worker's event loop that these nodes use together."""
+        by_worker = (Counter(self._loads.get(node.name, {})) for node in nodes if not node.slots)
+        return max(sum(by_worker, Counter()).values(), default=0.0)
+
     def places_at_work(self, node: str) -> float:
         """Return how many times as fast a node works in all places together as in its busiest."""
         loads = self._loads.get(node, {}).values()
@@ -61,9 +74,21 @@ class Loads:
 
 
 def diagnosis_of(
-    nodes: Sequence[NodeStatus], edges: Sequence[EdgeStatus], shards: Sequence[Status], loads: Loads
+    nodes: Sequence[NodeStatus],
+    edges: Sequence[EdgeStatus],
+    shards: Sequence[Status],
+    loads: Loads,
+    sends: Mapping[str, str],
 ) -> dict[str, Any]:
-    """Return the fields of a Status that diagnose the run. `nodes` and `edges` are the sums over `shards`."""
+    """Return the fields of a Status that diagnose the run. `nodes` and `edges` are the sums over `shards`.
+
+    `sends` has the name of each edge, by that of the hidden node which would send its items to other shards.
+    """
+    waits: defaultdict[str, float] = defaultdict(float)  # by receiver: the longest on any shard
+    for part in (edge for status in shards for edge in status.edges):
+        waits[part.receiver] = max(waits[part.receiver], part.waited or 0.0)
+    # If items wait right before a node, the edges between shards are full only because of it. So it gets their wait.
+    held = {each.name: max(waits.values()) for each in edges if min(each.waited or 0.0, waits[each.receiver]) >= _MOST}
     # A bottleneck without an edge before it is a source. It is "starved": it knows of more items, and waits for them.
     slow_sources = {each.bottleneck_node for each in shards if each.bottleneck_edge is None}
     node_uses = [
@@ -77,7 +102,7 @@ def diagnosis_of(
             name=edge.name,
             sender=edge.sender,
             receiver=edge.receiver,
-            waited=edge.waited or 0.0,
+            waited=held.get(edge.name, 0.0) if held else edge.waited or 0.0,
             queued=edge.queued,
             capacity=edge.capacity,
         )
@@ -86,6 +111,9 @@ def diagnosis_of(
     unreachable = {each.name for each in nodes if each.is_away}  # their server does not answer
     hanging = {each.name for each in nodes if (trouble := trouble_of(each)) and trouble.cause == "hanging item"}
     bottleneck = find_bottleneck(node_uses, edge_uses, loads.busiest_loop, unreachable, hanging)
+    exchanges = {edge: waits[send] + (loads.of(send) or 0.0) for send, edge in sends.items() if send in waits}
+    if bottleneck and exchanges and not held and _is_exchange_slowest(nodes, loads):
+        bottleneck = Bottleneck(None, max(exchanges, key=exchanges.__getitem__), _SLOW_EXCHANGE)
     sources = {each.name: each for each in nodes if each.role == "source"}
     lowest = _lowest_frontier(sources, shards)
     return {
@@ -94,6 +122,20 @@ def diagnosis_of(
         "frontier_split": _frontier_split(sources, shards, lowest),
         "to_drain": work_ahead(_workloads(nodes, edges)),
     }
+
+
+def _is_exchange_slowest(nodes: Sequence[NodeStatus], loads: Loads) -> bool:
+    """Return whether the nodes have work and are well, but leave more time unused than the busiest of them takes.
+
+    That time goes to sending, encoding and committing, or to waiting for these. Not all of it can be measured.
+    """
+    unused = 1 - loads.on_busiest_loop(nodes)
+    return (
+        unused >= _LEAST_SHARE
+        and all((node.load or 0.0) < min(unused, _MOST) for node in nodes)
+        and any((node.occupied or 0.0) >= _MOST for node in nodes)
+        and not any(map(trouble_of, nodes))
+    )
 
 
 def _lowest_frontier(sources: Mapping[str, NodeStatus], shards: Sequence[Status]) -> float:

@@ -52,9 +52,10 @@ class EdgeUse(NamedTuple):
 
 
 class Bottleneck(NamedTuple):
-    """The node that slows a run down."""
+    """The node, or the edge between shards, that slows a run down."""
 
-    node: str
+    node: str | None
+    """None if the `edge` itself is the limit."""
     edge: str | None
     """The edge on which items wait for it; None for a source."""
     why: str
@@ -63,7 +64,7 @@ class Bottleneck(NamedTuple):
 def bottleneck_fields(bottleneck: Bottleneck | None) -> dict[str, str | None]:
     """Return the fields of a Status about its bottleneck."""
     node, edge, why = bottleneck or (None, None, None)
-    sentence = why and f"{node} is the bottleneck: {why}"
+    sentence = why and f"{node or edge} is the bottleneck: {why}"
     return {"bottleneck": sentence, "bottleneck_edge": edge, "bottleneck_node": node, "bottleneck_why": why}
 
 

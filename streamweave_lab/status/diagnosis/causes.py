@@ -85,12 +85,14 @@ def _edge(status: Status, name: str) -> EdgeStatus:
 
 
 def bottleneck(status: Status) -> Explanation:
-    """Return which node slows the run down."""
+    """Return which node, or which edge between shards, slows the run down."""
     if status.state in ("stopped", "failed"):
         return Explanation("bottleneck", "none: the run has ended", {"cause": "none"})
     if stuck(status) and status.state == "running" and (full := blocked_edges(status)):
         facts: dict[str, Any] = {"cause": "stuck", "edges": full, "edge": full[-1], **edge_facts(status, full[-1])}
         return Explanation("bottleneck", f"no single node: {', '.join(full)} wait for each other", facts)
+    if status.bottleneck and status.bottleneck_edge and status.bottleneck_node is None:
+        return Explanation("bottleneck", status.bottleneck, {"cause": "slow exchange", "edge": status.bottleneck_edge})
     # `status.bottleneck` is the engine's sentence about the slowest node.
     if status.bottleneck is None or status.bottleneck_node is None:
         busiest = max(status.nodes, key=lambda node: (node.load or 0.0, node.run_seconds), default=None)
@@ -256,6 +258,9 @@ def _explain_step(status: Status, node: NodeStatus) -> Condition:
 
 def _explain_blocked(status: Status, node: NodeStatus) -> Condition | None:
     """Return the full edge for which a node waits, and the slow node behind it; None if neither is known."""
+    if status.bottleneck_edge and status.bottleneck_node is None:
+        text = f"{node.name} waits for the exchange between shards on {status.bottleneck_edge}"
+        return Condition("blocked edge", text, {"node": node.name, "edge": status.bottleneck_edge, "slow": None})
     edge = _last_full_edge(status, node.name)
     if edge is None or edge.queued < edge.capacity:  # no edge is full, so blame the run's slowest node, if any
         if (slowest := status.bottleneck_node) in (None, node.name):

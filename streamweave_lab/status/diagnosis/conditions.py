@@ -66,7 +66,8 @@ def _waiting_barrier(status: Status) -> Iterator[Condition]:
 
 def _bottleneck(status: Status) -> Iterator[Condition]:
     if status.bottleneck:
-        yield Condition("slow node", status.bottleneck, {"node": status.bottleneck_node})
+        cause = "slow node" if status.bottleneck_node else "slow exchange"
+        yield Condition(cause, status.bottleneck, {"node": status.bottleneck_node})
 
 
 def _standstill(status: Status) -> Iterator[Condition]:

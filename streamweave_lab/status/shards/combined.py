@@ -165,7 +165,7 @@ def combine(
         pause=next((status.pause for status in statuses if status.pause), None),
         tunable={name: tunable[name] for name in graph.nodes if name in tunable},
         earlier_losses=summed(loss for status in statuses for loss in status.earlier_losses),
-        **diagnosis_of(nodes, edges, statuses, loads),
+        **diagnosis_of(nodes, edges, statuses, loads, {f"{e.source}.to.{e.target}{SEND}": e.name for e in edges}),
     )
     return sums.model_copy(update={"ready": sums.ready and state == "running", "progress": progress_of(sums)})
 

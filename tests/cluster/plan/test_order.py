@@ -135,8 +135,8 @@ JOINS = {
     "Zip": (lambda: sw.Zip("it"), ["it", "out"]),
     "IntervalJoin": (lambda: sw.IntervalJoin("it", on="k", within=(0, 1)), ["out"]),
     "WindowJoin": (lambda: sw.WindowJoin("it", "k", "k", sw.Tumbling(seconds=60)), []),
-    "Enrich": (lambda: sw.Enrich("it", on="k"), []),
-    "Enrich by arrival": (lambda: sw.Enrich("it", on="k", as_of=False), ["it", "out"]),
+    "Enrich": (lambda: sw.Enrich("it", on="k", how=lambda *pair: pair), []),
+    "Enrich by arrival": (lambda: sw.Enrich("it", on="k", how=lambda *pair: pair, as_of=False), ["it", "out"]),
     "CombineLatest": (lambda: sw.CombineLatest("it", "a", "b", key="k"), ["it", "out"]),
     "CombineLatest in order": (lambda: sw.CombineLatest("it", "a", "b", key="k", in_order=True), []),
 }

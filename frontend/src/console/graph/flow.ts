@@ -44,7 +44,7 @@ export class Flow {
     const amounts = this.names.map((_, edge) => this.onEdge(edge));
     this.most = Math.max(0, ...amounts);
     this.slow = this.names.indexOf(store.summary.slow_edge ?? "");
-    if (this.most === 0 || store.summary.slowest) this.busiest = -1;
+    if (this.most === 0 || store.summary.slowest || this.slow >= 0) this.busiest = -1;
     else if (this.totals || this.most > CLEARLY * (amounts[this.busiest] ?? 0))
       this.busiest = amounts.indexOf(this.most);
     const lastStep: Flow["step"] = store.step?.flowed ?? null;
@@ -78,6 +78,8 @@ export class Flow {
     if (this.step)
       return this.way.size ? `The step went through ${[...this.way.keys()].join(", ")}` : "The step moved nothing.";
     if (this.store.summary.slowest) return `Bottleneck: ${this.store.summary.slowest}`;
+    if (this.slow >= 0)
+      return `Bottleneck: the exchange between shards, ${this.names[this.slow].replace(" -> ", " → ")}`;
     if (this.busiest < 0) return this.totals ? "No item has moved." : "No items flow now.";
     const { source, target } = this.store.topology.edges[this.busiest];
     return `Busiest edge: ${nodeOf(source)} → ${nodeOf(target)}, ${this.long(this.onEdge(this.busiest))}`;
