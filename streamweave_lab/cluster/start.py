@@ -12,7 +12,7 @@ import shutil
 import tempfile
 import weakref
 from contextlib import suppress
-from contextvars import Context
+from contextvars import Context, copy_context
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -92,7 +92,8 @@ def start_on_workers(
     coordinator = Coordinator(job, pool, beginning, is_shared=cluster is not None, may_stand_by=standby)
     # Important events become warnings if nothing else shows them.
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))
-    coordinator.events.observe(partial(show_order_warning, graph.name))
+    # The context tells the kernel under which cell to print.
+    coordinator.events.observe(partial(copy_context().run, show_order_warning, graph.name))
     if line := carried.added_to(""):
         say_under_the_cell(graph.name, line)
     coordinator.events.observe(partial(_correct_what_is_kept, graph.name, [each for _, each, _ in carried.events()]))

@@ -107,10 +107,8 @@ def _count_unreported_as_dropped(node: NodeStatus, roster: Roster) -> NodeStatus
 
 def drained(last: Status, roster: Roster, seconds: float) -> Drained:
     """Return the report of a drain from the last Status. A phase takes as long as on the slowest shard."""
-    phases_by_shard = [shard.answer.phases for shard in roster.shards.values() if shard.answer.phases]
-    phases = {}
-    if phases_by_shard:
-        phases = {name: max(each[name] for each in phases_by_shard) for name in phases_by_shard[0]}
+    by_shard = [shard.answer.phases for shard in roster.shards.values() if shard.answer.phases]
+    phases = {name: max(each[name] for each in by_shard) for name in next(iter(by_shard), ())}
     return replace(drain_report(last, seconds), phases=phases)
 
 

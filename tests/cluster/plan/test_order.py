@@ -136,7 +136,10 @@ JOINS = {
     "IntervalJoin": (lambda: sw.IntervalJoin("it", on="k", within=(0, 1)), ["out"]),
     "WindowJoin": (lambda: sw.WindowJoin("it", "k", "k", sw.Tumbling(seconds=60)), []),
     "Enrich": (lambda: sw.Enrich("it", on="k", how=lambda *pair: pair), []),
-    "Enrich by arrival": (lambda: sw.Enrich("it", on="k", how=lambda *pair: pair, as_of=False), ["it", "out"]),
+    "Enrich by arrival": (
+        lambda: sw.Enrich("it", on="k", how=lambda *pair: pair, as_of=False, otherwise=lambda row: (row, None)),
+        ["it", "out"],
+    ),
     "CombineLatest": (lambda: sw.CombineLatest("it", "a", "b", key="k"), ["it", "out"]),
     "CombineLatest in order": (lambda: sw.CombineLatest("it", "a", "b", key="k", in_order=True), []),
 }

@@ -76,7 +76,7 @@ SLOW = {
 }
 
 
-@pytest.mark.parametrize("kind", SLOW)
+@pytest.mark.parametrize("kind", ["computes", "calls", pytest.param("is full", marks=pytest.mark.long)])
 def test_a_slow_node_is_named_before_and_behind_exchanges(kind):
     assert status_of(before=[SLOW[kind]()]).bottleneck_node == "slow"
     assert status_of(behind=[SLOW[kind]()]).bottleneck_node == "slow"

@@ -33,8 +33,9 @@ from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.values.exact_time import last_instant, plus
 from streamweave_lab.operators.windows import dealing
-from streamweave_lab.operators.windows.arrival_order import folds_by_arrival, warn_of_arrival_order
+from streamweave_lab.operators.windows.arrival_order import warn_of_arrival_order
 from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.folds.reads import folds_by_arrival
 from streamweave_lab.operators.windows.sessions.closed_sessions import ClosedSessions
 from streamweave_lab.operators.windows.sessions.folds import KEEP_NUMBERED, mergeable
 from streamweave_lab.operators.windows.sessions.session_list import (
