@@ -136,11 +136,11 @@ def run_shards_to_end(graph: Graph, config: Config | None, shards: int) -> Shard
     for run in ended.shards.values():
         raise_failure(run)
     if risks := ended.spread._order_risks():
-        statuses = {shard: run.status() for shard, run in ended.shards.items()}
         warned = {each.node for each in ended.events if warns_of_order(each.event, each.level)}
-        for warning in order_warnings(risks, statuses, at=ended._first.status().started_at or 0.0):
-            if warning.node not in warned:
-                ended._first.execution.events.adopt(warning)
+        unsaid = [risk for node, risk in risks.items() if node not in warned]
+        statuses = [run.status() for run in ended.shards.values()]
+        for warning in order_warnings(unsaid, statuses, at=statuses[0].started_at or 0.0):
+            ended._first.execution.events.adopt(warning)
     return ended
 
 

@@ -33,7 +33,7 @@ def live_status(
     parts = tuple(cluster.peers.parts())
     health = health.model_copy(update={"role": cluster.role, "term": cluster.store.term, "parts": parts})
     reasons = _why_not_ready(cluster, health, store_outage)
-    for warning in order_warnings(cluster.order_risks, roster.statuses(), now):
+    for warning in order_warnings(cluster.order_risks.values(), roster.statuses().values(), now):
         cluster.events.adopt(warning)  # which keeps only the first for each node
     sums = combine(
         plan.graph,

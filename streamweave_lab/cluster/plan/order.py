@@ -5,12 +5,15 @@ may arrive after those of Sunday. That lasts until a node sorts them, as a windo
 order between items and watermarks, which is lost wherever the watermarks of the sending shards differ.
 
 Live sources, such as a Kafka topic, are left out: their partitions have no common order on one loop either.
+
+A *risk* is the event that a run would have, without its time. Its `subject` is the divided source, if it has one.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Any, NamedTuple
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from typing import Any
 
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
 from streamweave_lab.graph.facts import facts_of, has_own_code
@@ -23,46 +26,36 @@ from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import SHARD_ORDER, warns_of_order
 
 
-class OrderRisk(NamedTuple):
-    """A node that goes by the order of its items, which the shards may change."""
-
-    node: Node
-    source: str | None
-    """The divided source, if that is the cause."""
-    sentence: str
+def risks_behind(graph: Graph, source: Source[Any]) -> list[EventStatus]:
+    """Return the risks of the nodes behind a divided source."""
+    reached = [edge.target.node for edge, _ in edges_after(graph.edges, source.name, None, _carry_disorder)]
+    return [_risk(node, source) for node in reached if _goes_by_arrival(node, source) and not facts_of(source).is_live]
 
 
-def risks_behind(graph: Graph, source: Source[Any]) -> Iterator[OrderRisk]:
-    """Yield the nodes at risk behind a divided source."""
-    if not facts_of(source).is_live:
-        for edge, _ in edges_after(graph.edges, source.name, None, _carry_disorder):
-            node = edge.target.node
-            by_arrival = _goes_by_arrival(node)
-            # The user's code may only count, as in a word count. With time= the user has said that items have an order.
-            if by_arrival or (by_arrival is None and source.time is not None):
-                yield OrderRisk(node, source.name, _sentence(node, source))
-
-
-def risks_of_timers(graph: Graph, edge: Edge) -> Iterator[OrderRisk]:
-    """Yield the receiver of an edge whose sending shards have different watermarks, if its timers go by arrival."""
-    node, facts = edge.target.node, facts_of(edge.target.node)
-    is_live = any(facts_of(source).is_live for source in sources_before(graph, node.name))
+def risks_of_timers(graph: Graph, edge: Edge) -> Iterator[EventStatus]:
+    """Yield the risk at the end of an edge whose senders have different watermarks, if timers there go by arrival."""
+    name, facts = edge.target.node.name, facts_of(edge.target.node)
+    is_live = any(facts_of(source).is_live for source in sources_before(graph, name))
     if "has timers" in facts.traits and not facts.sorts and not is_live:
-        yield OrderRisk(
-            node,
-            None,
-            f"{node.name} gets its items from several shards of {edge.source.node.name}, so an item can overtake a "
+        yield EventStatus(
+            at=0.0,
+            event=SHARD_ORDER,
+            level="warning",
+            node=name,
+            message=f"{name} gets its items from several shards of {edge.source.node.name}, so an item can overtake a "
             f"timer that goes off before it on one loop. To keep that order, {facts.order_remedy}.",
         )
 
 
-def order_warnings(risks: tuple[OrderRisk, ...], shards: Mapping[int, Status], at: float) -> Iterator[EventStatus]:
-    """Yield a warning for each risk, but not while only one shard reads its source, as of a folder with one file."""
-    for node, source, sentence in risks:
-        readers = sum(part.name == source and part.sent > 0 for status in shards.values() for part in status.nodes)
-        # Most windows lie within one file. So a window warns by itself, if sw.first or sw.last meets disorder.
-        if source is None or (readers > 1 and not facts_of(node).sorts):
-            yield EventStatus(at=at, event=SHARD_ORDER, level="warning", node=node.name, message=sentence)
+def order_warnings(risks: Iterable[EventStatus], shards: Iterable[Status], at: float) -> list[EventStatus]:
+    """Return the warnings that are due. None is while only one shard reads its source, such as a folder of one file."""
+    readers = Counter(part.name for status in shards for part in status.nodes if part.role == "source" and part.sent)
+    return [
+        risk.model_copy(update={"at": at})
+        for risk in risks
+        if risk.level == "warning"
+        if risk.subject is None or readers[risk.subject] > 1
+    ]
 
 
 def show_order_warning(run: str, event: EventStatus) -> None:
@@ -71,27 +64,31 @@ def show_order_warning(run: str, event: EventStatus) -> None:
         say_under_the_cell(run, event.message, is_warning=True)
 
 
-def _goes_by_arrival(node: Node) -> bool | None:
-    """Return `Facts.by_arrival`; None also for a step of the user's own that may keep something."""
+def _goes_by_arrival(node: Node, source: Source[Any]) -> bool:
     facts = facts_of(node)
-    is_own_step = has_own_code(node) and node.spread != "anywhere" and not isinstance(node, Sink)
-    return None if is_own_step and not (facts.by_arrival or facts.sorts) else facts.by_arrival
+    is_own_step = has_own_code(node) and node.spread != "anywhere" and not (isinstance(node, Sink) or facts.sorts)
+    # The user's code may only count, as in a word count. With time= the user has said that items have an order.
+    is_suspected = (facts.by_arrival is None or is_own_step) and source.time is not None
+    return facts.by_arrival or is_suspected
 
 
 def _carry_disorder(edge: Edge, _: None) -> Any:
     """Return STOP if a sender has an order of its own: it sorts, or each result takes in all items before it."""
     facts = facts_of(edge.source.node)
-    has_own_order = facts.sorts or facts.lineage in ("running", "key") or facts.keeps == "best"
-    return STOP if has_own_order else None
+    return STOP if facts.sorts or facts.lineage in ("running", "key") or facts.keeps == "best" else None
 
 
-def _sentence(node: Node, source: Source[Any]) -> str:
-    facts = facts_of(node)
-    remedy = facts.order_remedy or f"put a sw.Merge, which sorts by event time, right before {node.name}"
-    if source.time is None:
-        remedy = f"give {source.name} a time= and {remedy}"
-    return (
-        f"{node.name} takes its items in the order of their arrival, and shards read the parts of {source.name} side "
-        f"by side, so its results can differ from those of one loop. If the order between those parts matters, "
-        f"{remedy}; or run the graph on one loop."
+def _risk(node: Node, source: Source[Any]) -> EventStatus:
+    first = f"give {source.name} a time= and " if source.time is None else ""
+    remedy = facts_of(node).order_remedy or f"sort by event time with a sw.Merge right before {node.name}"
+    return EventStatus(
+        at=0.0,
+        event=SHARD_ORDER,
+        # Most windows lie within one file. So a window warns by itself, if sw.first or sw.last meets disorder.
+        level="info" if facts_of(node).sorts else "warning",
+        node=node.name,
+        subject=source.name,
+        message=f"{node.name} takes its items in the order of their arrival, and shards read the parts of "
+        f"{source.name} side by side, so its results can differ from those of one loop. If the order between those "
+        f"parts matters, run the graph on one loop, or {first}{remedy}.",
     )

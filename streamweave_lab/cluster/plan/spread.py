@@ -20,7 +20,7 @@ from typing import Any, Literal
 
 from streamweave_lab.cluster.exchange import Marks
 from streamweave_lab.cluster.plan.keys import KEY_GROUPS
-from streamweave_lab.cluster.plan.order import OrderRisk, risks_behind, risks_of_timers
+from streamweave_lab.cluster.plan.order import risks_behind, risks_of_timers
 from streamweave_lab.cluster.user_code.classes import SentClasses
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.splits.in_splits import InSplits
@@ -39,6 +39,7 @@ from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.combining.matching.node import shard_key
 from streamweave_lab.showing import how_many, show
+from streamweave_lab.status.document import EventStatus
 
 How = Literal["local", "by key", "together"]
 
@@ -104,16 +105,16 @@ class SpreadPlan:
 
         It names the nodes that go by the order of their items behind a divided source, and those that run on one shard.
         """
-        advice = {risk.node.name: risk.sentence for risk in self._order_risks()}
-        for name, sentence in self._advice_on_keys().items():
-            advice[name] = f"{advice.get(name, '')} {sentence}".lstrip()
-        return advice
+        kinds = {name: risk.message for name, risk in self._order_risks().items()}, self._advice_on_keys()
+        return {name: " ".join(each[name] for each in kinds if name in each) for name in chain(*kinds)}
 
-    def _order_risks(self) -> tuple[OrderRisk, ...]:
+    def _order_risks(self) -> dict[str, EventStatus]:
         """Return one risk for each node whose results may differ from those of one loop. A source's is preferred."""
-        risks = [risks_of_timers(self.graph, each.edge) for each in self.exchanged if each.marks != "equal"]
-        risks += [risks_behind(self.graph, parts[0]) for parts in self.parts.values()]
-        return tuple({risk.node.name: risk for risk in chain(*risks)}.values())
+        risks = chain(
+            *(risks_of_timers(self.graph, each.edge) for each in self.exchanged if each.marks != "equal"),
+            *(risks_behind(self.graph, parts[0]) for parts in self.parts.values()),
+        )
+        return {risk.node: risk for risk in risks if risk.node}
 
     def _advice_on_keys(self) -> dict[str, str]:
         """Return, for each node that runs on one shard because it has no key, a sentence on how to make it faster."""

@@ -12,7 +12,7 @@ status of a node on one shard. `Status.frontier_split` is the split that holds b
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from math import inf
 from typing import Any
 
@@ -42,29 +42,20 @@ class Loads:
     """
 
     def __init__(self, shards: Mapping[int, Status], workers: Mapping[int, str]) -> None:
-        load_by_worker: defaultdict[str, float] = defaultdict(float)
         self._loads: defaultdict[str, defaultdict[int | str, float]] = defaultdict(lambda: defaultdict(float))
         """By node, and then by place: the shard for a node with slots, and else the worker."""
         for shard, status in shards.items():
-            worker = workers.get(shard, "")
             for node in status.nodes:
-                if node.load is None:
-                    continue
-                if node.slots:
-                    self._loads[node.name][shard] += node.load
-                else:
-                    self._loads[node.name][worker] += node.load
-                    load_by_worker[worker] += node.load
-        self.busiest_loop = min(1.0, max(load_by_worker.values(), default=0.0))
-        """The load of the event loop of the busiest worker."""
+                if node.load is not None:
+                    self._loads[node.name][shard if node.slots else workers.get(shard, "")] += node.load
 
     def of(self, node: str) -> float | None:
         """Return the load of a node in its busiest place; None if no shard knows it."""
         return min(1.0, max(loads.values())) if (loads := self._loads.get(node)) else None
 
-    def on_busiest_loop(self, nodes: Sequence[NodeStatus]) -> float:
+    def on_busiest_loop(self, nodes: Iterable[NodeStatus]) -> float:
         """Return the largest share of a worker's event loop that these nodes use together."""
-        by_worker = (Counter(self._loads.get(node.name, {})) for node in nodes if not node.slots)
+        by_worker = (Counter(self._loads.get(name, {})) for name in {node.name for node in nodes if not node.slots})
         return max(sum(by_worker, Counter()).values(), default=0.0)
 
     def places_at_work(self, node: str) -> float:
@@ -110,7 +101,8 @@ def diagnosis_of(
     ]
     unreachable = {each.name for each in nodes if each.is_away}  # their server does not answer
     hanging = {each.name for each in nodes if (trouble := trouble_of(each)) and trouble.cause == "hanging item"}
-    bottleneck = find_bottleneck(node_uses, edge_uses, loads.busiest_loop, unreachable, hanging)
+    loop_load = loads.on_busiest_loop(part for status in shards for part in status.nodes)  # with the hidden nodes
+    bottleneck = find_bottleneck(node_uses, edge_uses, loop_load, unreachable, hanging)
     exchanges = {edge: waits[send] + (loads.of(send) or 0.0) for send, edge in sends.items() if send in waits}
     if bottleneck and exchanges and not held and _is_exchange_slowest(nodes, loads):
         bottleneck = Bottleneck(None, max(exchanges, key=exchanges.__getitem__), _SLOW_EXCHANGE)

@@ -66,8 +66,11 @@ def _waiting_barrier(status: Status) -> Iterator[Condition]:
 
 def _bottleneck(status: Status) -> Iterator[Condition]:
     if status.bottleneck:
-        cause = "slow node" if status.bottleneck_node else "slow exchange"
-        yield Condition(cause, status.bottleneck, {"node": status.bottleneck_node})
+        yield Condition(
+            "slow node" if status.bottleneck_node else "slow exchange",
+            status.bottleneck,
+            {"node": status.bottleneck_node},
+        )
 
 
 def _standstill(status: Status) -> Iterator[Condition]:
