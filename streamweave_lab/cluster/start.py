@@ -92,8 +92,8 @@ def start_on_workers(
     coordinator = Coordinator(job, pool, beginning, is_shared=cluster is not None, may_stand_by=standby)
     # Important events become warnings if nothing else shows them.
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))
-    # The context tells the kernel under which cell to print.
-    coordinator.events.observe(partial(copy_context().run, show_order_warning, graph.name))
+    cell = copy_context()  # tells a kernel under which cell to print; only one thread at a time can enter it
+    coordinator.events.observe(lambda event: cell.copy().run(show_order_warning, graph.name, event))
     if line := carried.added_to(""):
         say_under_the_cell(graph.name, line)
     coordinator.events.observe(partial(_correct_what_is_kept, graph.name, [each for _, each, _ in carried.events()]))
