@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from math import inf
 
+from streamweave_lab.cluster.exchange import exchange_name
 from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, Credit
-from streamweave_lab.cluster.plan.shard_graph import exchange_name
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan
 from streamweave_lab.graph.drawing.shape import split_port
 from streamweave_lab.graph.facts import Facts, facts_of

@@ -7,7 +7,7 @@ and its position is part of the receiver's checkpoint. So nothing is lost or dou
 Read `send.py` first.
 """
 
-from streamweave_lab.cluster.exchange.blocks import Block, End, Entry
+from streamweave_lab.cluster.exchange.blocks import Block, End, Entry, exchange_name
 from streamweave_lab.cluster.exchange.flow_control import Route
 from streamweave_lab.cluster.exchange.outgoing import Outgoing, Reading
 from streamweave_lab.cluster.exchange.receive import Blocks, Marks, Receive, wake_receives
@@ -24,5 +24,6 @@ __all__ = [
     "Receive",
     "Route",
     "Send",
+    "exchange_name",
     "wake_receives",
 ]

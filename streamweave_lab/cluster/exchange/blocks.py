@@ -8,6 +8,10 @@ must not change:
     End        [run, "end", None]
     Example    [None, "example", item]
     Carried    [None, "watermarks", watermarks]
+    Batch      [None, "columns", length, fields, times]    of some fields of rows; see `on_columns.py`
+    Batch      [None, "table", names, cells, times]        of dicts with the same keys; see `tables.py`
+
+Earlier releases would ignore the last two. So a block with one of them has a newer format, which they refuse.
 """
 
 from __future__ import annotations
@@ -15,8 +19,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from streamweave_lab.cluster.exchange.tables import rows_from, stored_table
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, Watermark
+from streamweave_lab.graph.on_columns import InColumns
+from streamweave_lab.graph.port import Edge
 from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.state.codec.objects import REMEDY, NotStorableError, path_to
 from streamweave_lab.state.codec.values import Writer
@@ -59,6 +66,11 @@ class Block(NamedTuple):
         return sum(len(entry) for entry in self.entries if isinstance(entry, Batch))
 
 
+def exchange_name(edge: Edge) -> str:
+    """Return the name of an edge between shards, as the store has it."""
+    return f"{edge.source!r}.to.{edge.target!r}"
+
+
 def carried_by(entries: Sequence[Entry], index: int) -> list[float]:
     """Return the watermarks before the items of an entry; none unless it is a batch that has them."""
     before = entries[index - 1] if index else None
@@ -71,7 +83,8 @@ def encode_entries(entries: Sequence[Entry], *, any_class: bool = False) -> byte
     With `any_class`, objects are accepted even if another process could not find their class by its name.
     """
     try:
-        return encode([_entry_as_list(entry) for entry in entries], any_class=any_class)
+        lists = [_entry_as_list(entry) for entry in entries]
+        return encode(lists, any_class=any_class, since=3 if any(len(each) > 3 for each in lists) else 1)
     except StateError as error:
         problem = _describe_unsendable_item(entries, any_class) or error
         raise StateError(
@@ -107,10 +120,19 @@ def _storable(times: list[float]) -> list[float]:
     return times if set(map(type, times)) <= {int, float} else [*map(float, times)]
 
 
+def _batch_as_list(items: Any, times: Any) -> list[Any]:
+    if isinstance(items, InColumns):
+        from streamweave_lab.cluster.exchange.on_columns import stored_columns  # it imports NumPy
+
+        return [None, "columns", *stored_columns(items, times)]
+    times = None if times is None else _storable(times)
+    table = stored_table(items)
+    return [items, times] if table is None else [None, "table", *table, times]
+
+
 def _entry_as_list(entry: Entry) -> list[Any]:
     if isinstance(entry, Batch):
-        times = None if entry.times is None else _storable(entry.times)
-        return [entry.items, times]
+        return _batch_as_list(entry.items, entry.times)
     if isinstance(entry, End):
         return [entry.run, "end", None]
     if isinstance(entry, Example):  # earlier releases take it for the End of another run, and so ignore it
@@ -125,6 +147,12 @@ def _entry_from_list(*parts: Any) -> Entry:
         return Watermark(parts[0])
     if len(parts) == 2:
         return Batch(*parts)
+    if parts[1] == "columns":
+        from streamweave_lab.cluster.exchange.on_columns import columns_from  # it imports NumPy
+
+        return columns_from(*parts[2:])
+    if parts[1] == "table":
+        return Batch(rows_from(*parts[2:4]), parts[4])
     if parts[1] == "watermarks":
         return Carried(parts[2])
     return Example(parts[2]) if parts[1] == "example" else End(parts[0])

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 from streamweave_lab.cluster.exchange.blocks import Block, Carried, End, Example, carried_by
 from streamweave_lab.cluster.exchange.split_progress import SplitProgress
 from streamweave_lab.graph.batch import Batch, Watermark, all_behind
+from streamweave_lab.graph.on_columns import GivesColumns, Wanted, as_rows
 from streamweave_lab.graph.port import In
 from streamweave_lab.graph.source import END, Poll, Source, Wait
 
@@ -90,7 +91,7 @@ class _Sender:
             self.entries = 0
 
 
-class Receive(Source[Any]):
+class Receive(Source[Any], GivesColumns):
     """Brings in what other shards, and this one, have sent to this shard on an edge.
 
     It does not look for blocks by itself: whoever has new ones calls `wake_receives`.
@@ -100,6 +101,8 @@ class Receive(Source[Any]):
     makes_lists = True  # the engine need not copy the list that `poll` returns
     join_input: In[Any] | None = None
     """The input port at which the edge ends, if that belongs to a join."""
+    fields: frozenset[str] | str = ""
+    """The fields that travel as columns, or a clause that says why rows travel."""
 
     def __init__(
         self, edge: str, blocks: Blocks, senders: Sequence[int], receiver: int, run: int = 1, marks: Marks = "own"
@@ -112,6 +115,12 @@ class Receive(Source[Any]):
         self._run = run
         """The number of the present run of the graph. The End of an earlier run does not count."""
         self._marks = marks
+
+    def _is_table(self) -> bool:
+        return False  # so no note says that it gives rows
+
+    def _why_rows(self, wanted: Wanted) -> str | None:
+        return self.fields if isinstance(self.fields, str) else None
 
     def opened(self) -> None:
         """Begin before the first block of each sender."""
@@ -196,7 +205,7 @@ class Receive(Source[Any]):
                 # shards they would arrive after that watermark and may be late, so they must wait for it here too.
                 return False
             batch = Batch(entry.items[part], times)
-            output.append(batch)
+            output.append(as_rows(batch) if self._columns_wanted is None else batch)
             self.position += len(batch)
             sender.items += len(batch)
             if sender.items < len(entry):

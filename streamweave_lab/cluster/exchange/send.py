@@ -6,28 +6,41 @@ checkpoint, it *seals* them: each receiver's entries become a numbered block in 
 next *commit*, which saves a checkpoint, publishes these blocks in the store. It also brings back the `readings`, which
 say by edge how far the receivers have read.
 
+A watermark between two items cuts the batches of all receivers. So if the receiver only waits for the ends of windows,
+the items that are on time go into a *fast lane*, which comes first in the block and has no watermarks. Only *overdue*
+items, one of whose windows has ended, keep their places among the watermarks. They also stay whole, where the others
+travel as columns of a few fields.
+
 Its `FlowControl` says how large blocks are, and when the shard's sources must wait for the receivers.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import compress
 from math import inf, isfinite
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.cluster.exchange.blocks import Carried, End, Entry, Example
+from streamweave_lab.cluster.exchange.blocks import End, Example
 from streamweave_lab.cluster.exchange.flow_control import FlowControl, Route
+from streamweave_lab.cluster.exchange.lane import Lane, RowPile
 from streamweave_lab.cluster.exchange.outgoing import Outgoing
-from streamweave_lab.graph.batch import Batch, Watermark
+from streamweave_lab.graph.batch import Batch, BehindTime, Watermark, plain_times, watermarks_of
+from streamweave_lab.graph.facts import Read
 from streamweave_lab.graph.node import Sink
+from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.walks import Upstream
 from streamweave_lab.operators.values.exact_time import grid_of
 from streamweave_lab.operators.windows.late_rule import LateRule
+from streamweave_lab.operators.windows.sizes import Sliding, Tumbling
+
+if TYPE_CHECKING:
+    from streamweave_lab.cluster.plan.hot_keys import SampledKeys
 
 _POLL_SECONDS = 0.02
 
 
-class Send(Sink[Any]):
+class Send(Sink[Any], TakesColumns):
     """Takes the items of an edge that are for other shards, or for this one.
 
     It takes everything that comes, so that checkpoints always pass. The engine limits its sources to its `room`.
@@ -38,13 +51,20 @@ class Send(Sink[Any]):
     """Whether the receivers get the watermark before each item, as timers need it."""
     find_examples: Callable[[list[Any]], list[Any]] | None = None
     """Before a join: picks the items of a batch that all receivers must know of."""
+    fields: frozenset[str] | str = ""
+    """The fields that travel as columns, or a clause that says why rows travel."""
+    reads: Sequence[Read] = ()
+    """How the receiving node reads those fields."""
+    _windows: Tumbling | Sliding | None = None
+    """The windows for whose ends the receiving node waits; None if there is no fast lane."""
+    _outbox: Any  # the engine's runner
 
     def __init__(
         self,
         edge: str,
         outgoing: Outgoing,
         receivers: Sequence[int],
-        shards_of: Callable[[list[Any]], list[int]] | None,
+        shards_of: SampledKeys | None,
         granularity: float | None,
         route: Route,
     ) -> None:
@@ -67,21 +87,22 @@ class Send(Sink[Any]):
         self._late_rule = rule  # the engine reads both attributes
         self._upstream = upstream
 
+    def use_fast_lane(self, windows: Tumbling | Sliding) -> None:
+        """Let items that are on time for these windows overtake watermarks."""
+        self._windows = windows
+        self.judges_rows = True  # so sources need not cut their batches either
+
     def opened(self) -> None:
         """Begin with empty blocks."""
         self._last_block = 0
         """The number of the last block that was sealed."""
         self._last_block_in_snapshot = 0
         self._flow = FlowControl(self.edge, self._outgoing, self._route, len(self._receivers), self.clock.now)
-        self._entries: dict[int, list[Entry]] = {receiver: [] for receiver in self._receivers}
-        """By receiver: the finished entries of its next block."""
-        # The batch that is being joined for each receiver, and the watermark that will follow it.
-        self._items: dict[int, list[Any]] = {receiver: [] for receiver in self._receivers}
-        self._times: dict[int, list[Any]] = {receiver: [] for receiver in self._receivers}
+        self._lane = Lane(self._receivers)
+        self._fast_lane = Lane(self._receivers)
         self._pending_watermark: Watermark | None = None
+        """The newest watermark, while later items may overtake it."""
         self._newest_watermark = -inf
-        self._has_times = False
-        """Whether the items in `_items` have event times. One batch cannot mix both kinds."""
         self._is_poll_scheduled = False
         self._has_stopped = False
         """Whether the nodes before this one were told that no receiver needs more items."""
@@ -90,29 +111,44 @@ class Send(Sink[Any]):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Put each item into the block for its shard."""
-        if self._has_times != (batch.times is not None):
-            self._close_batches()
-            self._has_times = not self._has_times
+        items, times = batch.items, batch.times
         if self.find_examples is not None:
-            for item in self.find_examples(batch.items):
-                self._add_to_all(Example(item))
-        if self.keeps_times and batch.times:
-            batch = Batch(batch.items, self._with_watermarks(batch.times))
-        items = self._items
-        times = self._times
-        if self._shards_of is None:
-            items[self._receivers[0]] += batch.items
-            times[self._receivers[0]] += batch.times or ()
+            for item in self.find_examples(items):
+                self._lane.add_to_all(Example(item))
+        if not times:
+            self._add_rows(self._lane, items)
+        elif self._windows is not None:
+            self._add_by_time(items, times, self._windows)
         else:
-            shards = self._shards_of(batch.items)
-            for shard, item in zip(shards, batch.items, strict=True):
-                items[shard].append(item)
-            for shard, time in zip(shards, batch.times or (), strict=False):
-                times[shard].append(time)
-        self._flow.add(len(batch))
-        if self._flow.is_block_full():
-            self._seal()
-        self._update_flow_control()
+            if self._outbox.gauge is not None:
+                self._outbox.gauge.foresee(times)
+            self._add_rows(self._lane, items, *(self._with_watermarks(times) if self.keeps_times else [times]))
+        self._count(len(items))
+
+    def _fields_needed(self) -> frozenset[str] | str:
+        return self.fields
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        """Put the needed fields of each row into the block for its shard. Raises: NeedsRows."""
+        from streamweave_lab.cluster.exchange import on_columns  # it imports NumPy
+
+        count = len(columns)
+        overdue = None
+        if self._windows is not None:
+            is_overdue = on_columns.overdue_rows(times, self._outbox.frontier, self._windows)
+            if is_overdue.any():
+                (rows,), (others,) = is_overdue.nonzero(), (~is_overdue).nonzero()
+                overdue = columns.at(rows).tolist(), times.at(rows).tolist()
+                columns, times = columns.at(others), times.at(others)
+        if len(columns):
+            extract = on_columns.extract_of(columns, self.reads)
+            shards = on_columns.shards_of_rows(columns, self._shards_of, self._receivers[0])
+            lane = self._lane if self._windows is None else self._fast_lane
+            pile = lane.pile(on_columns.ColumnPile, (extract.kinds, times and times.seconds.dtype.kind))
+            pile.parts.append((extract, times and times.seconds, shards))
+        if overdue is not None:
+            self._add_overdue(*overdue)
+        self._count(count)
 
     def room(self) -> tuple[int, float]:
         """Return how many more items to send now, and how many the receivers read in a second."""
@@ -121,15 +157,17 @@ class Send(Sink[Any]):
     def forward_watermark(self, mark: Watermark) -> None:
         """Pass a watermark on to every receiver. Later items may overtake it, unless that changes what is late."""
         if mark.time is None:  # the input has become idle
-            self._close_batches()
-            self._add_to_all(mark)
+            self._place_watermark()
+            self._lane.add_to_all(mark)
             self._exact_from = -inf
             return
         self._pending_watermark = mark
         if self.keeps_times and self._route.senders > 1:  # the items of the others wait for it, so commit soon
             self._outgoing.note_items(self.edge, has_items=True)
         if mark.time >= self._exact_from:
-            self._close_batches()
+            self._place_watermark()
+            if self._exact_from == -inf:  # it may end idleness, of which receivers must hear before the next item
+                self._fast_lane.extend(self._lane)
             if self._grid is None:
                 self._exact_from = inf  # without windows, no later watermark must keep its place
             elif isfinite(mark.time):
@@ -145,8 +183,8 @@ class Send(Sink[Any]):
 
     def finished(self) -> None:
         """Tell every receiver that nothing follows from this shard."""
-        self._close_batches()
-        self._add_to_all(End(self._outgoing.run))
+        self._place_watermark()
+        self._lane.add_to_all(End(self._outgoing.run))
 
     def closed(self) -> None:
         """Wait for the receivers no longer."""
@@ -168,47 +206,72 @@ class Send(Sink[Any]):
         """Continue counting after the last block that was published."""
         self._last_block = state
 
-    def _with_watermarks(self, times: list[float]) -> list[Any]:
-        """Return pairs of a time and the watermark before its item. It may have come alone, or with an earlier item."""
-        runner: Any = self._outbox  # it knows the last watermark that came alone, also from before a resume
-        newest = max(self._newest_watermark, runner.promised)
-        pairs = []
-        for time in times:
-            if (watermark := getattr(time, "watermark", newest)) > newest:
-                newest = watermark
-            pairs.append((getattr(time, "plain", time), newest))
+    def _add_rows(self, lane: Lane, *lists: list[Any]) -> None:
+        """Add a list of items, and perhaps one of their times and one of their watermarks."""
+        if lists[0]:
+            shards = self._receivers[0] if self._shards_of is None else self._shards_of(lists[0])
+            lane.pile(RowPile, len(lists)).add(shards, lists)
+
+    def _add_by_time(self, items: list[Any], times: list[float], windows: Tumbling | Sliding) -> None:
+        """Put the items that are on time into the fast lane, and the others behind their watermarks."""
+        frontier = self._outbox.frontier
+        try:
+            ended = windows.ends_around(frontier)[0] if isfinite(frontier) else frontier
+            is_overdue = [
+                time < ended or (type(time) is BehindTime and windows.ends_around(time)[1] <= time.watermark)
+                for time in times
+            ]
+        except (TypeError, ValueError, ArithmeticError):  # a time has no window, so the receiver must decide
+            is_overdue = [True] * len(times)
+        plain = plain_times(times) if self._outbox.rows_behind else times
+        if not any(is_overdue):
+            self._add_rows(self._fast_lane, items, plain)
+            return
+        is_on_time = [not each for each in is_overdue]
+        self._add_rows(self._fast_lane, list(compress(items, is_on_time)), list(compress(plain, is_on_time)))
+        self._add_overdue(list(compress(items, is_overdue)), list(compress(times, is_overdue)))
+
+    def _add_overdue(self, items: list[Any], times: list[float]) -> None:
+        """Add items, each behind the watermark that its time may carry."""
+        self._outbox.gauge.foresee(times)
+        plain = plain_times(times)
+        start = 0
+        for index, watermark in enumerate(watermarks_of(times)):
+            if watermark > self._outbox.frontier and watermark >= self._exact_from:
+                self._add_rows(self._lane, items[start:index], plain[start:index])
+                self.forward_watermark(Watermark(watermark))
+                start = index
+        self._add_rows(self._lane, items[start:], plain[start:])
+
+    def _count(self, items: int) -> None:
+        self._flow.add(items)
+        if self._flow.is_block_full():
+            self._seal()
+        self._update_flow_control()
+
+    def _with_watermarks(self, times: list[float]) -> list[list[float]]:
+        """Return the plain times, and the watermark before each. That may have come alone, or with an earlier item."""
+        newest = max(self._newest_watermark, self._outbox.promised)  # the runner knows that of before a resume too
+        watermarks = [newest := each if each > newest else newest for each in watermarks_of(times)]
         self._newest_watermark = newest
-        return pairs
+        return [plain_times(times), watermarks]
 
-    def _close_batches(self) -> None:
-        """Turn the items gathered for each receiver into a batch entry, followed by the pending watermark."""
-        mark = self._pending_watermark
-        self._pending_watermark = None
-        for receiver, entries in self._entries.items():
-            if items := self._items[receiver]:
-                if (times := self._times[receiver]) and self.keeps_times:
-                    entries.append(Carried([watermark for _, watermark in times]))
-                    times = [time for time, _ in times]
-                entries.append(Batch(items, times or None))
-                self._items[receiver] = []
-                self._times[receiver] = []
-            if mark is not None:
-                while entries and type(entries[-1]) is Watermark:  # the newer one replaces them
-                    entries.pop()
-                entries.append(mark)
-
-    def _add_to_all(self, entry: Entry) -> None:
-        for entries in self._entries.values():
-            entries.append(entry)
+    def _place_watermark(self) -> None:
+        """Put the pending watermark behind the items so far."""
+        if self._pending_watermark is not None:
+            self._lane.add_watermark(self._pending_watermark)
+            self._pending_watermark = None
 
     def _seal(self) -> None:
         """Move all entries to the outbox, as one block for each receiver that still needs items."""
-        self._close_batches()
+        self._place_watermark()
+        self._fast_lane.extend(self._lane)
         stopped = self._outgoing.reading(self.edge).stopped
         wanted = {
-            receiver: entries for receiver, entries in self._entries.items() if entries and receiver not in stopped
+            receiver: entries
+            for receiver, entries in self._fast_lane.take().items()
+            if entries and receiver not in stopped
         }
-        self._entries = {receiver: [] for receiver in self._receivers}
         if wanted:
             self._last_block += 1
             self._outgoing.seal(self.edge, self._last_block, wanted)

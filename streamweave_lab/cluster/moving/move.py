@@ -17,13 +17,15 @@ name of the part after the hidden receiving node.
 from __future__ import annotations
 
 from dataclasses import replace
+from math import inf
 
+from streamweave_lab.cluster.exchange import exchange_name
 from streamweave_lab.cluster.moving.marks import empty_marks, with_counts_renamed, with_unread, without_inputs
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.node_state import keeps_snapshots, redivided_snapshots, refuse_indivisible
 from streamweave_lab.cluster.moving.saved import SavedRun
 from streamweave_lab.cluster.moving.unread import UnreadByNode, reroute_unread
-from streamweave_lab.cluster.plan.shard_graph import exchange_name
+from streamweave_lab.cluster.plan.columns_between import fields_sent
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.kept_counts import summed_counts
@@ -74,6 +76,9 @@ def move_state(saved: SavedRun, graph: Graph, plan: SpreadPlan | None) -> SavedR
         for edge in graph.edges:
             if repr(edge) not in kept_edges:
                 _align_counts(snapshots, next_run, edge)
+        for each in plan.exchanged:
+            if not isinstance(fields_sent(plan, each), str):
+                _tell_senders_the_frontier(snapshots, next_run, each.edge)
 
     shards_with_state = {shard: by_node for shard, by_node in sorted(snapshots.items()) if by_node}
     return SavedRun(next_run.layout, next_run.shards, shards_with_state, blocks)
@@ -142,6 +147,19 @@ def _add_sending_node(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> N
     marks = empty_marks() | {"counts": summed_counts([counts])}
     first_shard = next_run.shards_of(edge.source.node.name)[0]
     snapshots[first_shard][name] = NodeSnapshot(version=1, state=0, marks=marks)  # its state: no block sent yet
+
+
+def _tell_senders_the_frontier(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> None:
+    """Bring the hidden sending nodes of an edge up to its target's frontier, so that they send all late rows whole.
+
+    A sender is behind if it is new, or if its input had ended before that of the others.
+    """
+    target, name = edge.target.node.name, exchange_name(edge) + SEND
+    frontier = max((each[target].marks["frontier"] for each in snapshots.values() if target in each), default=-inf)
+    for shard in next_run.shards_of(edge.source.node.name):
+        snapshot = snapshots[shard].get(name) or NodeSnapshot(version=1, state=0, marks=empty_marks())
+        if snapshot.marks["frontier"] < frontier:
+            snapshots[shard][name] = replace(snapshot, marks=snapshot.marks | {"frontier": frontier})
 
 
 def _items_of_target(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> int:

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from streamweave_lab.cluster.exchange import exchange_name
 from streamweave_lab.cluster.moving.saved import has_keys, layout_of
-from streamweave_lab.cluster.plan.keys import shard_finder
-from streamweave_lab.cluster.plan.shard_graph import exchange_name
+from streamweave_lab.cluster.plan.keys import ShardFinder
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
@@ -75,7 +75,7 @@ class NextRun:
             return Deal(shards, lambda _: shards[0])
         if facts_of(node).matches_keys:
             key_of = comparable  # equal keys of different types must meet on one shard
-        find_shards = shard_finder(key_of, self.shards)
+        find_shards = ShardFinder(key_of, self.shards).shards_of
         return Deal(shards, lambda value: find_shards([value])[0])
 
 

@@ -22,13 +22,15 @@ from streamweave_lab.cluster.exchange.blocks import Block, carried_by
 from streamweave_lab.cluster.moving.marks import edge_of_channel
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.saved import SavedRun
-from streamweave_lab.cluster.plan.keys import shard_finder
+from streamweave_lab.cluster.plan.columns_between import fields_read
+from streamweave_lab.cluster.plan.keys import ShardFinder
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.unread import OWN_INPUT, UNREAD, from_entry
 from streamweave_lab.engine.resuming.next_edges import next_edges, node_of, ports_of
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.shards.combined import RECEIVE, SEND
@@ -75,6 +77,25 @@ def dropped_items(saved: SavedRun, graph: Graph) -> dict[str, int]:
     removed = [edge for edge in old_edges if not next_edges(edge, old_edges, graph)]
     counts = {edge: sum(1 for _ in _unread_items(saved, edge)) for edge in removed}
     return {edge: count for edge, count in counts.items() if count}
+
+
+def lacking_fields(saved: SavedRun, graph: Graph) -> dict[str, str]:
+    """Return a sentence for each node of `graph` that needs more fields than unread rows for it have."""
+    old_edges = _saved_edges(saved)
+    edge_by_exchange = {_exchange_name(edge): edge for edge in old_edges}
+    batches: list[tuple[str, Any]] = [
+        (each.edge, entry.items) for each in saved.blocks for entry in each.block.entries if isinstance(entry, Batch)
+    ]
+    sentences = {}
+    for exchange, fields in {(name, rows.block.names) for name, rows in batches if isinstance(rows, InColumns)}:
+        old = edge_by_exchange[exchange]
+        for edge in next_edges(old, old_edges, graph):
+            node = edge.target.node.name
+            needed = fields_read(graph[node])
+            if isinstance(needed, str) or not needed.issubset(fields):
+                why = needed if isinstance(needed, str) else f"{node} reads {sorted(needed.difference(fields))}"
+                sentences[node] = f"rows wait between shards on {old} with only the fields {sorted(fields)}, but {why}"
+    return sentences
 
 
 def reroute_unread(saved: SavedRun, next_run: NextRun, kept_edges: Collection[str]) -> UnreadByNode:
@@ -204,7 +225,7 @@ def _next_shards(items: list[_Item], edge: Edge, saved: SavedRun, next_run: Next
     """
     key_of = next_run.item_key(edge)
     if key_of is not None:  # the edge divides its items among the shards by this key
-        return shard_finder(key_of, next_run.shards)([item.value for item in items])
+        return ShardFinder(key_of, next_run.shards).shards_of([item.value for item in items])
     sender = edge.source.node.name
     sender_shards = next_run.shards_of(sender)
     target_shards = next_run.shards_of(edge.target.node.name)

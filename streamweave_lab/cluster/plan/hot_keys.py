@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from zlib import crc32
 
 from streamweave_lab.cluster.exchange import Send
-from streamweave_lab.cluster.plan.keys import KEY_GROUPS, shard_finder, text_of
+from streamweave_lab.cluster.plan.keys import KEY_GROUPS, ShardFinder, text_of
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.redaction import show_item
@@ -66,16 +66,15 @@ class Summary(NamedTuple):
     """How many different keys the sample has."""
 
 
-class SampledKeys:
+class SampledKeys(ShardFinder):
     """Gives the shard of each item that goes to `node`, and keeps the keys of a few.
 
     `key` returns an item's key, `shards` is the number of shards, and `sender` the number of the sending shard.
     """
 
     def __init__(self, node: str, key: Callable[[Any], Any], shards: int, sender: int) -> None:
+        super().__init__(key, shards)
         self._node = node
-        self._key = key
-        self._shards_of = shard_finder(key, shards)
         # Gaps are random because keys often come in turns, and seeded so that virtual time repeats itself.
         self._random = Random(sender).random  # noqa: S311 - for a sample
         self._samples: deque[tuple[int, str, Any, int]] = deque(maxlen=_MAX_SAMPLES)
@@ -89,19 +88,22 @@ class SampledKeys:
 
     def __call__(self, items: list[Any]) -> list[int]:
         """Return the shard of each item."""
-        shards = self._shards_of(items)
-        while self._next_sample_index < len(items):
+        self.sample(len(items), lambda index: self.key(items[index]))
+        return self.shards_of(items)
+
+    def sample(self, count: int, key_at: Callable[[int], Any]) -> None:
+        """Keep a few keys of the next `count` items. `key_at` gives the key of an item by its index."""
+        while self._next_sample_index < count:
             gap = min(1 + self._estimated_items // _WIDEST_GAP, _WIDEST_GAP)
             try:
-                key = self._key(items[self._next_sample_index])
-                self._samples.append((shards[self._next_sample_index], text_of(key), key, gap))
+                key = key_at(self._next_sample_index)
+                self._samples.append((self.shards_of_keys([key])[0], text_of(key), key, gap))
             except user_failure():  # the node rejects this item
                 pass
             self._samples_taken += 1
             self._estimated_items += gap
             self._next_sample_index += 1 + int(self._random() * (2 * gap - 1))  # `gap` on average
-        self._next_sample_index -= len(items)
-        return shards
+        self._next_sample_index -= count
 
     def summary(self, texts: ItemTexts, *, is_last: bool) -> Summary:
         """Return where the recent items went. The answer may be a little old, unless `is_last`. From any thread."""

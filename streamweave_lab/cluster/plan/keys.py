@@ -18,6 +18,7 @@ from numbers import Number
 from types import CoroutineType
 from typing import Any
 from uuid import UUID
+from weakref import WeakValueDictionary
 
 from streamweave_lab.errors import user_failure
 
@@ -26,6 +27,8 @@ KEY_GROUPS = 64
 
 _MAX_CACHED_KEYS = 20_000
 """Keys whose shard a sender remembers."""
+_MAX_CACHED_TEXTS = 100_000
+"""The same for keys that are texts. All senders of a process remember these together."""
 
 _MASK_64 = (1 << 64) - 1
 
@@ -36,30 +39,51 @@ def group_of(text: str) -> int:
     return _digest(0, text.encode("utf-8", "surrogatepass") + b"\xff")[0] % KEY_GROUPS
 
 
-def shard_finder(key: Callable[[Any], Any], shards: int) -> Callable[[list[Any]], list[int]]:
-    """Return a function that gives the shard of each item.
+class _ShardByKey(dict[Any, int]):
+    """Finds the shard of a key, and remembers it."""
+
+    def __init__(self, shards: int, *, is_shared: bool = False) -> None:
+        self._shards = shards
+        self._is_shared = is_shared
+
+    def __missing__(self, key: Any) -> int:
+        is_text = type(key) is str
+        shard = group_of(key if is_text else text_of(key)) % self._shards
+        if len(self) >= (_MAX_CACHED_TEXTS if self._is_shared else _MAX_CACHED_KEYS):
+            self.clear()
+        # Another key could equal one of another edge, and yet have another text, as NumPy's True and 1 do.
+        if is_text or not self._is_shared:
+            self[key] = shard
+        return shard
+
+
+_shard_by_text: WeakValueDictionary[int, _ShardByKey] = WeakValueDictionary()
+"""By the number of shards."""
+
+
+class ShardFinder:
+    """Gives the shard of each item.
 
     An item on which `key` fails belongs to shard 0. The node there fails on it too, and rejects it as without shards.
     """
-    shard_by_key: dict[Any, int] = {}
 
-    def shards_of(items: list[Any]) -> list[int]:
-        if len(shard_by_key) >= _MAX_CACHED_KEYS:
-            shard_by_key.clear()
-        item_shards = []
-        for item in items:
-            try:
-                item_key = key(item)
-                shard = shard_by_key.get(item_key)
-                if shard is None:
-                    text = item_key if type(item_key) is str else text_of(item_key)
-                    shard_by_key[item_key] = shard = group_of(text) % shards
-            except user_failure():
-                shard = 0
-            item_shards.append(shard)
-        return item_shards
+    def __init__(self, key: Callable[[Any], Any], shards: int) -> None:
+        self.key = key
+        self._by_key = _ShardByKey(shards)
+        self._by_text = _shard_by_text.setdefault(shards, _ShardByKey(shards, is_shared=True))
 
-    return shards_of
+    def shards_of(self, items: list[Any]) -> list[int]:
+        """Return the shard of each item."""
+        key = self.key
+        try:
+            return self.shards_of_keys([key(item) for item in items])
+        except user_failure():
+            return [0] if len(items) == 1 else [self.shards_of([item])[0] for item in items]
+
+    def shards_of_keys(self, keys: list[Any]) -> list[int]:
+        """Return the shard of each key."""
+        known = self._by_text if keys and type(keys[0]) is str else self._by_key
+        return list(map(known.__getitem__, keys))
 
 
 def text_of(key: Any) -> str:

@@ -15,7 +15,8 @@ from copy import copy
 from functools import partial
 from typing import Any, NamedTuple, cast
 
-from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, Send
+from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, Send, exchange_name
+from streamweave_lab.cluster.plan.columns_between import carries_watermarks, fields_sent, waits_until_end_of
 from streamweave_lab.cluster.plan.hot_keys import SampledKeys
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan, are_in_splits
 from streamweave_lab.connector_base.splits.in_splits import InSplits
@@ -31,6 +32,9 @@ from streamweave_lab.graph.walks import upstream_of
 from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.values.exact_time import granularity
 from streamweave_lab.operators.windows.late_rule import late_rule_of
+
+_COLUMNS_CAPACITY = 32 * DEFAULT_CAPACITY
+"""Columns pay only in large blocks."""
 
 
 class _Ahead(NamedTuple):
@@ -75,14 +79,16 @@ def graph_of_shard(
                 edges.append(edge)
             continue
         name = exchange_name(edge)
+        fields = fields_sent(plan, each)
         if source in own_nodes:
-            default_capacity = None if adapts else DEFAULT_CAPACITY
+            default_capacity = None if adapts else DEFAULT_CAPACITY if isinstance(fields, str) else _COLUMNS_CAPACITY
             route = Route(shard, senders=len(plan.places[source]), capacity=edge.capacity or default_capacity)
             # Only a shard with a source can hold items back; others pass on what they get.
             if route.capacity is None and has_source:
                 route = route._replace(later_edges=ahead[target].edges, later_hops=ahead[target].hops)
                 outgoing.later_edges |= route.later_edges
             send = sends[f"{name}.send"] = _make_send(plan, each, route, outgoing, granularities[target])
+            send.fields = fields
             edges.append(Edge(edge.source, send.in_, edge.capacity))
         if target in own_nodes:
             senders = sorted(plan.places[source])
@@ -91,6 +97,7 @@ def graph_of_shard(
             if marks == "equal" and granularities[target] is None:
                 marks = "shared"  # without windows nothing can be late, so no item need wait for a watermark
             receive = receives[f"{name}.receive"] = Receive(name, blocks, senders, shard, outgoing.run, marks)
+            receive.fields = fields
             if facts_of(plan.graph[target]).matches_keys:
                 receive.join_input = edge.target
             edges.append(Edge(receive.out, edge.target, edge.capacity))
@@ -116,19 +123,16 @@ def _make_send(
     # `shards_of(items)` gives the receiving shard of each item by its key, and samples keys to find frequent ones.
     shards_of = None if exchange.key is None else SampledKeys(target, exchange.key, plan.shards, route.shard)
     send = Send(exchange_name(edge), outgoing, receivers, shards_of, granularity, route)
-    # An item with a watermark waits until all senders have reached that, which is certain only if they send the same.
-    send.keeps_times = exchange.marks == "equal" and target in ItemWatermarks(plan.graph).readers
+    send.keeps_times = carries_watermarks(plan, exchange)
+    send.reads = facts_of(plan.graph[target]).reads
+    if windows := waits_until_end_of(plan, exchange):
+        send.use_fast_lane(windows)
     if exchange.key is not None and facts_of(plan.graph[target]).matches_keys:
         # All shards of a join learn the shape of an input from a few example items, even if they get none of it.
         send.find_examples = cast(JoiningNode, plan.graph[target])._example_finder(edge.target.name)
     if rule := late_rule_of(plan.graph[target]):  # says when an item is too late for the receiver, such as a window
         send.measure_lateness(rule, upstream_of(plan.graph, target))
     return send
-
-
-def exchange_name(edge: Edge) -> str:
-    """Return the name of an edge between shards, as the store has it."""
-    return f"{edge.source!r}.to.{edge.target!r}"
 
 
 def _exchanges_ahead(plan: SpreadPlan) -> dict[str, _Ahead]:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 
 from streamweave_lab.cluster.exchange.blocks import Block, decode_entries
 from streamweave_lab.cluster.moving import SavedRun, UnreadBlock, dropped_items, misplaced_nodes, move_state
+from streamweave_lab.cluster.moving.unread import lacking_fields
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.resuming.finding import find_existing
 from streamweave_lab.cluster.resuming.later_output import settle_later_output
@@ -102,6 +103,12 @@ def prepare_upgrade(
     for snapshots in saved.snapshots.values():
         of_nodes = {name: each for name, each in snapshots.items() if name in graph.nodes}  # without hidden nodes
         check_made_with(graph, of_nodes, allow_changed=allow_changed)  # refuses other arguments, such as another key
+    lacking = lacking_fields(saved, graph)
+    if lacking and not allow_changed:
+        raise StateError(
+            f"{subject}: {'; '.join(lacking.values())}; first resume the earlier graph and suspend it, which finishes "
+            f"those rows, or pass allow_changed=True to continue with them as they are"
+        )
     try:
         moved = move_state(saved, graph, plan)
     except StateError as error:
@@ -113,9 +120,10 @@ def prepare_upgrade(
         moved = replace(moved, snapshots={**moved.snapshots, heirs[0]: with_losses})
     # Sinks may have written rows after this state was saved.
     after, sink_effects = settle_later_output(store, state, graph, plan, moved)
-    key_warnings = tuple(_warn_of_changed_keys(node) for node in misplaced_nodes(saved, graph))
+    warnings = tuple(_warn_of_changed_keys(node) for node in misplaced_nodes(saved, graph))
+    warnings += tuple(Effect(node, "node.rows_lack_fields", sentence) for node, sentence in lacking.items())
     if store is None or state.savepoint is None:
-        return Upgrade(state, saved, after, changes, effects=sink_effects + key_warnings)
+        return Upgrade(state, saved, after, changes, effects=sink_effects + warnings)
 
     way_back = plan_way_back(
         store,
@@ -128,7 +136,7 @@ def prepare_upgrade(
     # What was decided for a sink above replaces the general sentence about it.
     decided = {effect.node: effect for effect in sink_effects}
     effects = tuple(decided.get(effect.node, effect) for effect in way_back.effects)
-    return Upgrade(state, saved, after, changes, way_back=replace(way_back, effects=effects), effects=key_warnings)
+    return Upgrade(state, saved, after, changes, way_back=replace(way_back, effects=effects), effects=warnings)
 
 
 def take_over_state(

@@ -63,7 +63,7 @@ class DataWarnings:
 
     def warn(self, event: str, sentence: str) -> None:
         """Report a warning, unless the node has reported this one already."""
-        if sentence not in self._reported:
+        if sentence not in self._reported and not self._runner.node.hears_marks:  # its receiver will warn
             self._reported.add(sentence)
             self._runner.tell(event, f"{self._runner.node.name}: {sentence}", "warning")
 

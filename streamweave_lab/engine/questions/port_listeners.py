@@ -32,7 +32,8 @@ class PortListener(ABC):
 def outputs_by_port(graph: Graph) -> dict[str, list[Out[Any]]]:
     """Return for each connected port, by a name such as "parse.out", the output ports at which its items are seen."""
     outputs: dict[str, dict[str, Out[Any]]] = {}
-    for edge in graph.edges:
+    # A shard too sees items where they are sent, because only some fields of a row may reach another shard.
+    for edge in (each for each in (graph._whole or graph).edges if each.source.node.name in graph.nodes):
         source_name = repr(edge.source)
         for port_name in (source_name, repr(edge.target)):
             outputs.setdefault(port_name, {})[source_name] = edge.source

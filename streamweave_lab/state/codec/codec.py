@@ -26,20 +26,21 @@ from streamweave_lab.state.class_names import lasting_name, today_name
 from streamweave_lab.state.codec.objects import KINDS_OF_FORMAT_2, NotStorableError, path_to
 from streamweave_lab.state.codec.values import Reader, Writer, encoder
 
-FORMAT = 2
+FORMAT = 3
 """The newest version of the encoding. Data begins with the oldest version that can hold it, so downgrades work."""
 
 
 _PICKLE_MARK = b"\x80"  # the PROTO opcode, which opens every pickle since protocol 2; our data begins with \x93
 
 
-def encode(value: Any, *, any_class: bool = False) -> bytes:
+def encode(value: Any, *, any_class: bool = False, since: int = 1) -> bytes:
     """Return plain data as bytes.
 
     Plain data is None, bool, int, float, complex, str, bytes, list, tuple, dict, set, frozenset, deque, array, dates,
     times, Decimal, Fraction, UUID, Enum members, dataclasses, named tuples, pydantic models, msgspec Structs,
     exceptions (without their traceback), and the scalars, arrays and tables of NumPy and pandas, nested in any way.
-    `any_class` also accepts classes that `decode` could not find by their names.
+    `any_class` also accepts classes that `decode` could not find by their names. Releases from before the format
+    `since` refuse the data, which is for values that they would misunderstand.
 
     Raises: StateError for anything else, naming its type, its place in `value` and a remedy.
     """
@@ -54,7 +55,7 @@ def encode(value: Any, *, any_class: bool = False) -> bytes:
         raise StateError(f"state: {error}; snapshot() must return copies of everything that changes") from error
     kinds_of_classes = (entry[0] for entry in writer.table)  # such as "dataclass" or "numpy"
     version = 1 if KINDS_OF_FORMAT_2.isdisjoint(kinds_of_classes) else 2
-    return encoder.encode([version, writer.table, msgspec.Raw(body)])
+    return encoder.encode([max(version, since), writer.table, msgspec.Raw(body)])
 
 
 def decode(data: bytes, *, classes: Iterable[type] = ()) -> Any:

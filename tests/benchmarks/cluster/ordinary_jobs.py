@@ -1,7 +1,8 @@
 """Jobs that do little for each row, on one loop and on two workers with default settings.
 
-Each reads a folder of 8 files of the same period. The processor time is that of all processes, with the database
-server. Start-up is left out by subtracting a run over a thousandth of the rows. This needs Linux.
+Each reads a folder of 8 files, which have the same period or follow each other ("-days").
+The processor time is that of all processes, with the database server.
+Start-up is left out by subtracting a run over a thousandth of the rows. This needs Linux.
 
 One job in one place is measured by `python -m tests.benchmarks.cluster.ordinary_jobs show FOLDER JOB PLACE`, with the
 keys of `JOBS` and `PLACES`. It writes its input into the folder once. With `run` for `show`, it only runs the job.
@@ -39,6 +40,7 @@ JOBS = {
     "shop": ("Lookup, Assign and Calendar from Parquet", 6),
     "words": ("word count", 4),
 }
+JOBS |= {f"{job}-days": (f"{title}, files that follow each other", bar) for job, (title, bar) in list(JOBS.items())[:3]}
 """The title of each job, and how many times the processor time of one loop it may take."""
 PLACES = {"loop": "one loop", "sqlite": "two workers and SQLite", "postgres": "two workers and PostgreSQL"}
 _WORDS_IN_A_LINE = 12
@@ -47,7 +49,7 @@ _SET_CHILD_SUBREAPER = 36
 
 def input_of(root: Path, job: str, rows: int) -> Path:
     """Return the folder with the files of a job. Write it first, and the right answer, if it is not there."""
-    folder = root / f"{job}-{rows}" / ("in.csv" if job == "csv" else "in")
+    folder = root / f"{job}-{rows}" / ("in.csv" if job.startswith("csv") else "in")
     if not folder.exists():
         folder.mkdir(parents=True)
         right = _write_words(folder, rows) if job == "words" else _write_tables(folder, job, rows)
@@ -65,10 +67,13 @@ def _write_words(folder: Path, rows: int) -> list[float]:
 def _write_tables(folder: Path, job: str, rows: int) -> list[float]:
     import numpy as np
 
+    job, _, in_sequence = job.partition("-")
     jobs = shop_jobs if job == "shop" else table_jobs
     text, packed = jobs.write_tables(folder.parent, rows)
     frame = table_jobs.scanned(text if job == "csv" else packed).collect()
     file_of_row = np.random.default_rng(3).integers(FILES, size=rows)  # so each file has all keys
+    if in_sequence:
+        file_of_row.sort()
     for file in range(FILES):
         part = frame.filter(file_of_row == file)
         if job == "csv":
@@ -90,7 +95,7 @@ def graph_of(job: str, folder: Path) -> sw.Graph:
     if job == "words":
         count = sw.Reduce("count", one_more, initial=0, key=itself)
         return sw.Graph(job, Lines("lines", folder) >> sw.FlatMap("words", words) >> count >> sw.Count("out"))
-    windows = shop_jobs.months_by_names(folder) if job == "shop" else table_jobs.stats_by_names(folder)
+    windows = shop_jobs.months_by_names(folder) if job.startswith("shop") else table_jobs.stats_by_names(folder)
     return sw.Graph(job, windows >> sw.Collect("out"))
 
 
@@ -165,6 +170,8 @@ def _measure_job(root: Path, job: str, rounds: int) -> Iterator[Result]:
             yield Result(
                 group, f"{where}: time without start-up / one loop", times_one_loop(place, "working"), "x", goal
             )
+    if job.endswith("-days"):
+        return
     with _busy_loops(4):
         busy = cost_of(root, job, "sqlite")["µs"] / of("sqlite", "µs")
     yield Result(group, "processor time beside four busy loops / without them", busy, "x", 2)

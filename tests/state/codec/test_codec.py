@@ -214,7 +214,7 @@ def test_damaged_data_raises_a_state_error_or_gives_another_value(data: st.DataO
 
 def test_the_error_about_a_newer_format_says_what_to_install() -> None:
     with pytest.raises(StateError, match=wording("a newer checkpoint format")):
-        decode(encode([1]).replace(b"\x93\x01", b"\x93\x03", 1))
+        decode(encode([1]).replace(b"\x93\x01", b"\x93\x04", 1))
 
 
 def test_pickled_state_is_read_only_on_request() -> None:

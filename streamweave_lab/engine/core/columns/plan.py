@@ -24,7 +24,6 @@ from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import STOP, edges_after
 
-_BETWEEN_SHARDS = "items travel between shards as rows"
 _SUBCLASS = "a subclass may expect them"
 
 
@@ -165,14 +164,14 @@ def _sends_columns(node: Node) -> bool:
 def _fields_needed(node: Node) -> frozenset[str] | str:
     """Return the fields that a node reads from columns, or a text that says why it needs rows."""
     if not isinstance(node, TakesColumns):
-        return _BETWEEN_SHARDS if node.hears_marks else f"{node.kind} takes only rows"
+        return f"{node.kind} takes only rows"
     return _SUBCLASS if overridden_hooks(node) else node._fields_needed()
 
 
 def _why_rows(source: Source[Any], wanted: Wanted) -> str | None:
     """Return why a source cannot give the wanted columns; None if it can."""
     if not isinstance(source, GivesColumns):
-        return _BETWEEN_SHARDS if source.gives_marks else f"{source.kind} gives only rows"
+        return f"{source.kind} gives only rows"
     if overridden_hooks(source):
         return _SUBCLASS
     named_time = named_time_of(source.time)

@@ -14,7 +14,6 @@ end. A source's *lag* is how many seconds an item may be older than the newest a
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import partial
 
 from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.channel import Channel
@@ -40,9 +39,7 @@ def put_gauges(runners: Sequence[NodeRunner]) -> None:
             if cluster_upstream or not _is_from_shards(runners[channel.sender]):
                 gauge.ways[channel] = way = _way_to(runners, channel, by_time_alone=rule.by_time_alone)
                 _attach_trails(way, channel)
-        if cluster_upstream:
-            gauge.is_for_others = True
-            runner.process = partial(gauge.foresee, runner.process)  # measures each batch before it is sent
+        gauge.is_for_others = cluster_upstream is not None
 
 
 def follow_lags(runners: Sequence[NodeRunner], tuning: Mapping[str, Arguments]) -> None:
