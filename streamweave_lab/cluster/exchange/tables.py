@@ -12,7 +12,10 @@ from typing import Any
 from msgspec import msgpack
 
 _FEWEST_ROWS = 8
-_READERS = {"date": msgpack.Decoder(list[date | None]), "datetime": msgpack.Decoder(list[datetime | None])}
+_READERS: dict[str, Any] = {
+    "date": msgpack.Decoder(list[date | None]),
+    "datetime": msgpack.Decoder(list[datetime | None]),
+}
 
 
 def stored_table(rows: list[Any]) -> tuple[list[str], list[Any]] | None:

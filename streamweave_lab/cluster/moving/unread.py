@@ -16,7 +16,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby, repeat
 from math import inf
 from operator import attrgetter
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from streamweave_lab.cluster.exchange.blocks import Block, carried_by
 from streamweave_lab.cluster.moving.marks import edge_of_channel
@@ -30,7 +30,6 @@ from streamweave_lab.engine.resuming.next_edges import next_edges, node_of, port
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.shards.combined import RECEIVE, SEND
@@ -83,11 +82,14 @@ def lacking_fields(saved: SavedRun, graph: Graph) -> dict[str, str]:
     """Return a sentence for each node of `graph` that needs more fields than unread rows for it have."""
     old_edges = _saved_edges(saved)
     edge_by_exchange = {_exchange_name(edge): edge for edge in old_edges}
-    batches: list[tuple[str, Any]] = [
-        (each.edge, entry.items) for each in saved.blocks for entry in each.block.entries if isinstance(entry, Batch)
-    ]
+    extracts = {
+        (each.edge, cast(Any, entry.items).block.names)
+        for each in saved.blocks
+        for entry in each.block.entries
+        if isinstance(entry, Batch) and not isinstance(entry.items, list)
+    }
     sentences = {}
-    for exchange, fields in {(name, rows.block.names) for name, rows in batches if isinstance(rows, InColumns)}:
+    for exchange, fields in sorted(extracts):
         old = edge_by_exchange[exchange]
         for edge in next_edges(old, old_edges, graph):
             node = edge.target.node.name

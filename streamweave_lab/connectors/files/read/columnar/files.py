@@ -46,6 +46,8 @@ _COLUMN_BYTES = 2 * 2**20
 """How many bytes the decoder of a large column holds: a page and a dictionary, which writers keep to 1 MiB each."""
 _DECODER_BUDGET = 24 * 2**20
 """How many bytes the decoders of all open Parquet files of a process may hold."""
+_FEW_FILES_FACTOR = 8
+"""The budget is so many times larger for a file whose source reads few at a time, as each shard of a worker does."""
 _SMALL_FILE_BYTES = 16 * 1024
 """A file with fewer bytes is read into memory at once."""
 _MAX_PASSES = 32
@@ -138,7 +140,9 @@ class _ParquetFile:
                     batches_per_pass = max(4, group.num_rows // batch_rows // _MAX_PASSES)
                     reader = self._for_large_batches(group) if is_large else self._reader
                     decode = partial(self._decode, reader, columns, number, first, batch_rows)
-                    yield from _within_budget(decode, start, decoder_bytes, batches_per_pass, may_grow=may_grow)
+                    yield from _within_budget(
+                        self._content, decode, start, decoder_bytes, batches_per_pass, may_grow=may_grow
+                    )
                 first += group.num_rows
 
     def _decode(
@@ -202,6 +206,7 @@ class _ParquetFile:
 
 
 def _within_budget(
+    content: Content,
     decode: Callable[[int, bool], Iterator[Batch]],
     start: int,
     decoder_bytes: int,
@@ -214,7 +219,7 @@ def _within_budget(
     While other files have used up the budget, `batches_per_pass` batches are decoded at once and the decoder is
     dropped. That takes more time, because Parquet can only be decoded from the beginning of a row group.
     """
-    while _bytes_by_decoder and sum(_bytes_by_decoder.copy().values()) + decoder_bytes > _DECODER_BUDGET:
+    while not _has_room(content, decoder_bytes):
         batches = list(islice(decode(start, False), batches_per_pass))  # these may not grow
         if not batches:
             return
@@ -228,6 +233,11 @@ def _within_budget(
         yield from decode(start, may_grow)
     finally:
         del _bytes_by_decoder[key]
+
+
+def _has_room(content: Content, decoder_bytes: int) -> bool:
+    budget = _DECODER_BUDGET * (_FEW_FILES_FACTOR if content.is_among_few else 1)
+    return not _bytes_by_decoder or sum(_bytes_by_decoder.copy().values()) + decoder_bytes <= budget
 
 
 @contextmanager

@@ -392,6 +392,7 @@ class RecordReader(Reader):
         has_rows = isinstance(tracked.split.items, list)
         reads_on_loop = mode is _Mode.AMONG_MANY and was_open and self._is_local and has_rows
         while tracked.open_file is not None and len(tracked.pending_reads) < reads:
+            tracked.open_file.content.is_among_few = mode in (_Mode.AMONG_FEW, _Mode.ALONE)
             read = partial(tracked.open_file.read, min_records, max_batch_records)
             tracked.pending_reads.append(outcome_of(read) if reads_on_loop else self._in_thread(read))
 
