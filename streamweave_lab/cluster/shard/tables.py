@@ -33,6 +33,7 @@ from streamweave_lab.cluster.shard.writer import Commit
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.store import Checkpoint, EncodedState, Info
 from streamweave_lab.state.stores.database import Database, TransactionalStore
+from streamweave_lab.state.stores.postgres.store import PostgresStore
 from streamweave_lab.status.document import Status
 
 # These types mean the same in SQLite and PostgreSQL.
@@ -54,6 +55,15 @@ _SCHEMA = (
         name TEXT PRIMARY KEY, graph TEXT NOT NULL, shard BIGINT NOT NULL, epoch BIGINT NOT NULL,
         commits BIGINT NOT NULL, progress TEXT NOT NULL, allowances TEXT NOT NULL, UNIQUE (graph, shard, epoch))""",
 )
+# PostgreSQL's default compression costs more than all else that it does with a block. lz4 came with version 14.
+_COMPRESS_QUICKLY = """DO $$ BEGIN
+    IF EXISTS (SELECT FROM pg_attribute AS field WHERE attrelid = 'streamweave_blocks'::regclass
+        AND attname = 'data' AND to_jsonb(field) ->> 'attcompression' = '') THEN
+        LOCK streamweave_blocks NOWAIT;
+        EXECUTE 'ALTER TABLE streamweave_blocks ALTER data SET COMPRESSION lz4';
+    END IF;
+    EXCEPTION WHEN lock_not_available OR insufficient_privilege OR feature_not_supported THEN NULL;
+    END $$"""
 _KEPT_COPIES = 100
 """For each shard. A worker that has missed more takeovers than this takes the store to have gone back."""
 
@@ -117,6 +127,8 @@ class ShardLog:
         with self.store.transaction(alone=False) as db:
             for statement in _SCHEMA:
                 db.execute(statement)
+            if isinstance(self.store, PostgresStore):
+                db.execute(_COMPRESS_QUICKLY)
             before = self.record_in(db)
         return 1 if before is None else before.run + 1
 
