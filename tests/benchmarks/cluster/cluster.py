@@ -45,6 +45,32 @@ def graph(fold: Callable[[int, int], int], *, has_idle_sink: bool = False) -> sw
     return sw.Graph("cluster", numbers >> totals >> sw.Count("end"), *refused)
 
 
+async def slowly(item: Any) -> Any:
+    await asyncio.sleep(0.05)
+    return item
+
+
+def _keyed(name: str, keys: int) -> Any:
+    return sw.Reduce(name, lambda _, n: n, initial=0, key=lambda n: n % keys)
+
+
+def _window(seconds: float) -> Any:
+    return sw.Window("first", sw.count(), sw.Tumbling(seconds=seconds), key=lambda n: n % 16)
+
+
+WAYS: dict[str, Callable[[Any], Any]] = {
+    "a keyed step": lambda numbers: numbers >> _keyed("first", 1000),
+    "two exchanges": lambda numbers: numbers >> _keyed("first", 1000) >> _keyed("second", 3),
+    "a Window": lambda numbers: numbers >> _window(300),
+}
+"""What comes before a slow step."""
+
+
+def _slow_graph(way: Callable[[Any], Any]) -> sw.Graph:
+    numbers = sw.Replay("numbers", range(10**12), time=float)
+    return sw.Graph("slow", way(numbers) >> sw.MapAsync("slow", slowly, concurrency=1) >> sw.Count("end"))
+
+
 def _arrived(status: sw.Status) -> int:
     return status.node("end").items_in["in"]
 
@@ -63,7 +89,47 @@ async def _rate(run: Any, warm_up: float) -> float:
     return (_arrived(after) - _arrived(before)) / (after.taken_at - before.taken_at)
 
 
+async def _behind_slow_step(way: str) -> dict[str, float]:
+    """Return the longest reload and drain, right after the start and later."""
+    reloads, drains = [], []
+    for seconds in (0.0, 1.0, SECONDS):
+        run = _slow_graph(WAYS[way]).start(Settings(), workers=2)
+        await _until(run, _arrived)
+        await asyncio.sleep(seconds)
+        began = perf_counter()
+        assert (await run.configure(number=1)).applied
+        reloads.append(perf_counter() - began)
+        report = await run.drain()
+        assert report.complete
+        drains.append(report.seconds)
+    return {"configure": max(reloads), "drain": max(drains)}
+
+
+async def _until_full_rate(job: sw.Graph, node: str) -> dict[str, float]:
+    """Return when, counted from "running", the first second begins in which a node has 80 % of its later rate."""
+    import numpy as np
+
+    run = job.start(workers=2)
+    await _until(run, lambda status: status.state == "running")
+    began, counts = time(), {0.0: 0}
+    while time() < began + 4 + SECONDS:
+        await asyncio.sleep(0.05)
+        status = run.status()
+        counts[max(0.0, status.taken_at - began)] = status.node(node).items_in["in"]
+    await run.stop()
+    by_tenth = np.interp(np.arange(0, max(counts), 0.1), list(counts), list(counts.values()))
+    rates = by_tenth[10:] - by_tenth[:-10]
+    later = rates[40:].mean()
+    return {"ramp": float(np.argmax(rates >= 0.8 * later) / 10), "rate": float(later)}
+
+
 async def _measured(kind: str) -> dict[str, float]:
+    if kind in WAYS:
+        return await _behind_slow_step(kind)
+    if kind == "ramp":
+        return await _until_full_rate(graph(light), "totals")
+    if kind == "open window":
+        return await _until_full_rate(_slow_graph(lambda numbers: numbers >> _window(10**9)), "first")
     if kind == "loop":
         here = graph(heavy).start()
         return {"rate": await _rate(here, 0.5), "stop": (await here.stop()).seconds}
@@ -101,7 +167,8 @@ def _cell_seconds(options: str) -> float:
 
 def measure(rounds: int) -> list[Result]:
     """Run one loop and two workers in turn. Changes, the kill and the drain happen at full load."""
-    found: dict[str, list[dict[str, float]]] = {"loop": [], "heavy": [], "exchange": [], "idle sink": []}
+    kinds = ("loop", "heavy", "exchange", "idle sink", "ramp", "open window", *WAYS)
+    found: dict[str, list[dict[str, float]]] = {kind: [] for kind in kinds}
     for _ in range(rounds):
         for kind, runs in found.items():
             told(f"two workers: {kind}")
@@ -122,6 +189,10 @@ def measure(rounds: int) -> list[Result]:
         Result(group, "from the start to the first item in the sink", of("heavy", "start"), "s", 6),
         Result(group, "a configuration is acknowledged, p95", of("heavy", "configure") * 1000, "ms", 300),
         Result(group, "drain", of("heavy", "drain"), "s", 3),
+        Result(group, "from running to the full rate", of("ramp", "ramp"), "s", 3),
+        Result(group, "the same with an open window before a slow step", of("open window", "ramp"), "s", 3),
+        *(Result(group, f"reload with a slow step behind {way}", of(way, "configure"), "s", 2) for way in WAYS),
+        *(Result(group, f"drain with a slow step behind {way}", of(way, "drain"), "s", 2) for way in WAYS),
         Result(group, "from SIGKILL to the first new commit", of("exchange", "recover"), "s", 4),
         Result(group, "time of a cell, compared with the job on the kernel's loop", cells, "x", 1),
     ]
