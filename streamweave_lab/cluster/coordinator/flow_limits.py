@@ -17,6 +17,7 @@ from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, Credit
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan
 from streamweave_lab.graph.drawing.shape import split_port
 from streamweave_lab.graph.facts import Facts, facts_of
+from streamweave_lab.operators.windows.late_rule import late_rule_of
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 
 _WORK_SECONDS = 1.5
@@ -61,9 +62,11 @@ def credits_by_edge(plan: SpreadPlan, status: Status) -> dict[str, Credit]:
         may_be_busy = is_young or loads[receiver] >= _BUSY_LOAD
         # Whether the nodes after the edge set the pace, so that more items in flight would only wait.
         is_slow = may_be_busy and item_limits[receiver] < _QUICK_CREDIT
-        credit_by_edge[exchange_name(each.edge)] = Credit(
-            total // sender_counts[sender], is_slow, sender_counts[sender]
-        )
+        credit = Credit(total // sender_counts[sender], is_slow, sender_counts[sender])
+        rule = late_rule_of(plan.graph[receiver])  # a node with windows of event time has one
+        if rule and any(_is_unreached(edge, item_limits[edge.receiver]) for edge in output_edges.get(receiver, ())):
+            credit = credit._replace(window_seconds=rule.step)
+        credit_by_edge[exchange_name(each.edge)] = credit
     return credit_by_edge
 
 
@@ -100,11 +103,13 @@ def _limit_through(edge: EdgeStatus, receiver_limit: float, items_done: int) -> 
     """Return how many items a node may take, so that its receiver on `edge` gets at most `receiver_limit`."""
     if edge.sent:  # a node may send more or fewer items than it takes
         return receiver_limit * items_done / edge.sent
+    return _GROWTH_IF_UNREACHED * items_done if _is_unreached(edge, receiver_limit) else inf
+
+
+def _is_unreached(edge: EdgeStatus, receiver_limit: float) -> bool:
+    """Return whether an edge has yet to bring the first item to a node of unknown speed."""
     _, port = split_port(edge.source)
-    # The edge has carried nothing yet. That is safe if its receiver has a known speed, or if it may never be used.
-    if receiver_limit or port in ("error", "late"):
-        return inf
-    return _GROWTH_IF_UNREACHED * items_done
+    return not edge.sent and not receiver_limit and port not in ("error", "late")  # these ports may never be used
 
 
 def _count_sending_shards(plan: SpreadPlan, status: Status) -> dict[str, int]:

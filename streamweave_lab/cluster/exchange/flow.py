@@ -34,6 +34,8 @@ class Credit(NamedTuple):
     """Whether the nodes after the edge set the pace. More items would then only make a drain longer."""
     senders: int = 1
     """How many shards have items to send."""
+    window_seconds: float = 0.0
+    """The step of the receiver's windows, until their first result shows how slow the later nodes are; else 0."""
 
     def stretched(self, factor: float) -> Credit:
         """Return the credit for round trips of `factor` times the usual length, so that receivers stay as busy."""

@@ -7,7 +7,7 @@ Items are *in flight* until a commit reports that their receivers have read them
 from __future__ import annotations
 
 from collections.abc import Callable
-from math import ceil, inf
+from math import ceil, inf, isfinite
 from typing import NamedTuple
 
 from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, MOST_IN_FLIGHT, Allowance, Credit, Passage
@@ -34,6 +34,8 @@ _UNKNOWN_ITEM_BYTES = 500
 """The size that is assumed for an item until a block has been encoded."""
 _ITEM_OVERHEAD_BYTES = 10
 """Even the smallest item is as much work as so many bytes."""
+_FIRST_WINDOWS = 4
+"""If so many windows have passed without a result, their length does not say when the first one comes."""
 _MAX_UNPUBLISHED_BLOCKS = 1000
 """The most blocks that may wait for a commit, for each receiver. No other limit counts blocks without items."""
 
@@ -66,6 +68,9 @@ class FlowControl:
         self._now = now
         self._unsealed_items = 0
         self._total_items = 0
+        self._first_watermark = inf
+        self._event_seconds = 0.0
+        """How far the watermark has moved since the first."""
         minimum = ceil((route.capacity or FEWEST_ITEMS) / route.senders)
         self._allowance = Allowance(minimum, by_passage=route.capacity is None)
         self._passage = Passage(route.later_hops) if route.capacity is None else None
@@ -85,6 +90,12 @@ class FlowControl:
         self._total_items += items
         self._outgoing.note_items(self._edge, has_items=True)
 
+    def note_watermark(self, time: float) -> None:
+        """Note how far the items so far have moved event time."""
+        if isfinite(time):
+            self._first_watermark = min(self._first_watermark, time)
+            self._event_seconds = time - self._first_watermark
+
     def is_block_full(self) -> bool:
         """Return whether the Send should seal the items that it has gathered."""
         return self._unsealed_items >= self._block_size()
@@ -99,7 +110,7 @@ class FlowControl:
 
     def room(self) -> tuple[int, float]:
         """Return how many more items to send now, and how many the receivers read in a second."""
-        allowed = self._allowance.items
+        allowed = self._allowed()
         items = 0
         if not self.is_full:
             items = max(1, min(allowed - self._in_flight(), self._block_size()))
@@ -113,14 +124,15 @@ class FlowControl:
         if self._route.capacity is None:
             if (credit := outgoing.credits().get(self._edge)) is not None:
                 self._credit = self._fitted(credit)
-            outgoing.allowances[self._edge] = self._allowance.items
+            outgoing.allowances[self._edge] = self._allowed()
         self._allowance.learn(now, self._total_items - in_flight, self._flight_seconds(), is_slow=self._credit.is_slow)
-        self._allowance.raise_to_credit(self._credit.items)
+        if not self._credit.window_seconds:  # else the next watermark may lower it
+            self._allowance.raise_to_credit(self._credit.items)
         is_too_much = (
             self._unread() >= max(MOST_IN_FLIGHT, self._route.capacity or 0)
             or outgoing.unpublished(self._edge) >= _MAX_UNPUBLISHED_BLOCKS
         )
-        self._set_full(in_flight >= self._allowance.items or is_too_much)
+        self._set_full(in_flight >= self._allowed() or is_too_much)
 
     def _fitted(self, credit: Credit) -> Credit:
         """Return a credit for the present round trips and the size of the items."""
@@ -128,13 +140,22 @@ class FlowControl:
         seconds = max(_FLIGHT_COMMITS * self._outgoing.commit_seconds, 0.75 * min(self._allowance.round_trips))
         credit = credit.stretched(seconds / _FLIGHT_SECONDS)
         item_bytes = self._outgoing.item_bytes.get(self._edge, _UNKNOWN_ITEM_BYTES) + _ITEM_OVERHEAD_BYTES
-        return credit._replace(items=min(credit.items, _CREDIT_BYTES // (item_bytes * credit.senders)))
+        items = min(credit.items, _CREDIT_BYTES // (item_bytes * credit.senders))
+        if credit.window_seconds and self._event_seconds:  # the results of one window may already be seconds of work
+            in_a_window = self._total_items * credit.window_seconds / self._event_seconds
+            if self._total_items - self._in_flight() < _FIRST_WINDOWS * in_a_window:
+                items = ceil(min(items, in_a_window))
+        return credit._replace(items=items)
+
+    def _allowed(self) -> int:
+        """Return how many items may be in flight now."""
+        return max(self._allowance.items, self._credit.items)
 
     def _block_size(self) -> int:
         """Return how many items are gathered, for all receivers together, before they are sealed."""
         may_be_slow = self._credit.is_slow or self._credit.items < _SMALL_BLOCK
         minimum = 1 if self._route.capacity is None and may_be_slow else _SMALL_BLOCK * self._receivers
-        return max(min(self._allowance.items, MOST_IN_FLIGHT) // _BLOCKS_IN_FLIGHT, minimum)
+        return max(min(self._allowed(), MOST_IN_FLIGHT) // _BLOCKS_IN_FLIGHT, minimum)
 
     def _flight_seconds(self) -> float:
         """Return how many seconds of work for the receivers may be in flight."""

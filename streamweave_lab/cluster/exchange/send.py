@@ -162,6 +162,7 @@ class Send(Sink[Any], TakesColumns):
             self._exact_from = -inf
             return
         self._pending_watermark = mark
+        self._flow.note_watermark(mark.time)
         if self.keeps_times and self._route.senders > 1:  # the items of the others wait for it, so commit soon
             self._outgoing.note_items(self.edge, has_items=True)
         if mark.time >= self._exact_from:

@@ -30,6 +30,8 @@ from streamweave_lab.state.pieces import takes_pieces
 from streamweave_lab.state.store import Info, Store
 
 _MAX_HOLD_SECONDS = 0.02
+_FIXED_BYTES = 500_000
+"""The statements of a commit take about as long as writing so many bytes."""
 
 
 class StaleShardError(StoreHeldError):
@@ -103,7 +105,7 @@ class ShardWriter(CheckpointWriter):
         self.error: Exception | None = None
         """Why the last commit failed; None if it did not."""
         self.seconds = 0.0
-        """The processor time of the last commit."""
+        """The processor time of the last commit, without the share of its blocks, which rarer commits would not save."""
         self.waited = 0.0
         """The seconds that the last commit spent in the store, and in the queue for a connection."""
 
@@ -174,7 +176,9 @@ class ShardWriter(CheckpointWriter):
         for edge, number in last_block_by_edge.items():
             outgoing.drop(edge, number)
         self.error = None
-        self.seconds = SYSTEM_CLOCK.used_by_thread() - began
+        own_bytes = _FIXED_BYTES + info.bytes
+        own_share = own_bytes / (own_bytes + sum(len(block.data) for *_, block in blocks))
+        self.seconds = (SYSTEM_CLOCK.used_by_thread() - began) * own_share
         self.waited = SYSTEM_CLOCK.now() - commit_began
         return info
 
