@@ -32,6 +32,8 @@ _GROWTH_IF_MEASURED = 1000
 """A speed that was measured on few items is uncertain. So a node gets at most this many per finished item."""
 _GROWTH_IF_UNREACHED = 30
 """The same factor, if a later node has got no item yet and may be very slow."""
+_SKEW = 2
+"""While all shards have work, their loads do not show that one of them may get so many times its share."""
 _BUSY_LOAD = 0.8
 """If the loads (busy shares of time) of the nodes after an edge add up to this, those nodes set the pace."""
 _YOUNG_SECONDS = 5.0
@@ -56,12 +58,13 @@ def credits_by_edge(plan: SpreadPlan, status: Status) -> dict[str, Credit]:
     credit_by_edge = {}
     for each in plan.exchanged:  # the edges between shards
         sender, receiver = each.edge.source.node.name, each.edge.target.node.name
-        total = int(min(max(item_limits[receiver], FEWEST_ITEMS), _MAX_CREDIT))
         node = status.node(receiver)
         is_young = node.busy_seconds + node.idle_seconds + node.blocked_seconds < _YOUNG_SECONDS
         may_be_busy = is_young or loads[receiver] >= _BUSY_LOAD
         # Whether the nodes after the edge set the pace, so that more items in flight would only wait.
         is_slow = may_be_busy and item_limits[receiver] < _QUICK_CREDIT
+        limit = item_limits[receiver] / _SKEW if is_slow else item_limits[receiver]
+        total = int(min(max(limit, FEWEST_ITEMS), _MAX_CREDIT))
         credit = Credit(total // sender_counts[sender], is_slow, sender_counts[sender])
         rule = late_rule_of(plan.graph[receiver])  # a node with windows of event time has one
         if rule and any(_is_unreached(edge, item_limits[edge.receiver]) for edge in output_edges.get(receiver, ())):
