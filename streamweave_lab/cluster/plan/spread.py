@@ -19,6 +19,7 @@ from itertools import chain, cycle
 from typing import Any, Literal
 
 from streamweave_lab.cluster.exchange import Marks
+from streamweave_lab.cluster.plan.columns_between import fields_sent
 from streamweave_lab.cluster.plan.keys import KEY_GROUPS
 from streamweave_lab.cluster.plan.order import risks_behind, risks_of_timers
 from streamweave_lab.cluster.user_code.classes import SentClasses
@@ -37,6 +38,7 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import declares, users_hook
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.walks import nodes_before
 from streamweave_lab.operators.combining.matching.node import shard_key
 from streamweave_lab.showing import how_many, show
 from streamweave_lab.status.document import EventStatus
@@ -103,9 +105,14 @@ class SpreadPlan:
     def advice(self) -> dict[str, str]:
         """Return, by node, what may be wrong or slow on shards, and the remedy.
 
-        It names the nodes that go by the order of their items behind a divided source, and those that run on one shard.
+        It names the nodes whose order of items the shards may change, those that run on one shard, and those for which
+        the exchange between shards will probably cost more than the graph's work.
         """
-        kinds = {name: risk.message for name, risk in self._order_risks().items()}, self._advice_on_keys()
+        kinds = (
+            {name: risk.message for name, risk in self._order_risks().items()},
+            self._advice_on_keys(),
+            self._advice_on_rows(),
+        )
         return {name: " ".join(each[name] for each in kinds if name in each) for name in chain(*kinds)}
 
     def _order_risks(self) -> dict[str, EventStatus]:
@@ -115,6 +122,20 @@ class SpreadPlan:
             *(risks_behind(self.graph, parts[0]) for parts in self.parts.values()),
         )
         return {risk.node: risk for risk in risks if risk.node}
+
+    def _advice_on_rows(self) -> dict[str, str]:
+        """Return a sentence for each node that gets many rows from other shards, in a graph that does little else."""
+        if any(facts_of(node).functions for node in self.graph if node.inputs):  # these may be worth the exchange
+            return {}
+        return {
+            each.edge.target.node.name: f"The exchange between shards on {each.edge!r} will probably be the limit: the "
+            f"nodes do little, and items travel as rows, because {why}. One loop is probably faster; on workers, "
+            "put a Filter or Select before this edge, or use fewer shards=."
+            for each in self.exchanged
+            if isinstance(why := fields_sent(self, each), str)
+            # A window leaves few items.
+            if all(facts_of(node).lineage != "windows" for node in nodes_before(self.graph, each.edge.target.node.name))
+        }
 
     def _advice_on_keys(self) -> dict[str, str]:
         """Return, for each node that runs on one shard because it has no key, a sentence on how to make it faster."""

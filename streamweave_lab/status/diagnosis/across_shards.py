@@ -25,6 +25,7 @@ from streamweave_lab.status.document import EdgeStatus, HoldingSplit, NodeStatus
 from streamweave_lab.status.shards.splits import has_items, holding_split
 
 _MOST = 0.5
+"""From this share of the time on, a node counts as busy, and an edge as blocked."""
 _LEAST_SHARE = 1 / 3
 """The exchange between shards is no bottleneck while it takes less of the time than this."""
 _SLOW_EXCHANGE = (
