@@ -31,7 +31,7 @@ from streamweave_lab.engine.core.data_warnings import DataWarnings
 from streamweave_lab.engine.core.event_time import downtime
 from streamweave_lab.engine.core.event_time.item_watermarks import ItemWatermarks
 from streamweave_lab.engine.core.event_time.lateness.wiring import put_gauges
-from streamweave_lab.engine.core.event_time.watermarks import Frontier, judge_by_row
+from streamweave_lab.engine.core.event_time.watermarks import Frontier, has_own_source, judge_by_row
 from streamweave_lab.engine.core.failures.clean_ups import CleanUps
 from streamweave_lab.engine.core.failures.restarts import Failing, Restarts, Supervisor
 from streamweave_lab.engine.core.fusion import chains
@@ -126,12 +126,13 @@ class Core(BarrierTracker):
         # they see from each row's time whether it is late.
         by_row = judge_by_row(nodes, graph)
         ways = ItemWatermarks(graph._whole or graph)
-        self.granularity = granularity(*(ways.granularity_of(node) for node in nodes if node.name not in by_row))
-        """Seconds. All windows that need watermarks end at multiples of this; None if there are no such windows."""
+        needs = {node.name: ways.granularity_of(node) for node in nodes if node.name not in by_row}
+        self.granularity = granularity(*(each for name, each in needs.items() if each and has_own_source(graph, name)))
+        """Seconds. All windows that need the sources' watermarks end at multiples of this; None if there are none."""
         self.row_granularity = granularity(*(node.window_granularity or 0.0 for node in nodes if node.name in by_row))
         """The same for the windows in `row_judging_windows`."""
-        self.grid = None if self.granularity is None else grid_of(self.granularity)
-        """The multiples of `granularity`."""
+        self.grid = grid_of(of_all) if (of_all := granularity(*needs.values())) else None
+        """The times at which those windows may end, and those whose items come from other shards."""
 
         ordered = sorted(nodes, key=lambda node: not isinstance(node, Source))
         self.runners = [self._create_runner(index, node) for index, node in enumerate(ordered)]

@@ -29,7 +29,7 @@ from streamweave_lab.graph.items.event_time import event_times
 from streamweave_lab.graph.items.stopping import Stopper
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
-from streamweave_lab.graph.walks import edges_before
+from streamweave_lab.graph.walks import edges_before, sources_before
 from streamweave_lab.operators.values.exact_time import Grid, grid_of
 
 K = TypeVar("K", bound=Hashable)
@@ -303,6 +303,11 @@ def judge_by_row(nodes: Sequence[Node], graph: Graph) -> set[str]:
     """Return the names of the nodes that need no cuts, because each row tells them whether it is late."""
     by_name = {node.name: node for node in nodes}
     return {node.name for node in nodes if node.judges_rows and _gets_times_as_stamped(node, graph, by_name)}
+
+
+def has_own_source(graph: Graph, name: str) -> bool:
+    """Return whether some of a node's items come from a source of this run, and not from other shards."""
+    return graph._whole is None or not all(source.gives_marks for source in sources_before(graph, name))
 
 
 def _gets_times_as_stamped(node: Node, graph: Graph, by_name: Mapping[str, Node]) -> bool:
