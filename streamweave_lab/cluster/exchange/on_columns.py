@@ -57,7 +57,8 @@ def extract_of(columns: Columns, reads: Iterable[Read]) -> Extract:
             if vectors[name].kind in ("instant", "local time"):
                 raise NeedsRows(f"{name!r} has times, which travel between shards only in rows")
         if (expression := expression_of(read.reader)) is not None and not expression._settings:
-            for part in expression.operands if expression.symbol == "tuple" else (expression,):
+            parts = expression.operands if expression.symbol == "tuple" else (expression,)
+            for part in parts:
                 if values_of(part, columns).kind == "label" and read.use & Use.CALCULATED:
                     raise NeedsRows(f"{part} has values that are not numbers")
     return Extract(len(columns), vectors)

@@ -115,14 +115,12 @@ class Send(Sink[Any], TakesColumns):
         if self.find_examples is not None:
             for item in self.find_examples(items):
                 self._lane.add_to_all(Example(item))
-        if not times:
-            self._add_rows(self._lane, items)
-        elif self._windows is not None:
+        if times and self._windows is not None:
             self._add_by_time(items, times, self._windows)
+        elif self._outbox.gauge is not None:
+            self._outbox.gauge.foresee(self._add_in_order, port, batch)
         else:
-            if self._outbox.gauge is not None:
-                self._outbox.gauge.foresee(times)
-            self._add_rows(self._lane, items, *(self._with_watermarks(times) if self.keeps_times else [times]))
+            self._add_in_order(port, batch)
         self._count(len(items))
 
     def _fields_needed(self) -> frozenset[str] | str:
@@ -138,7 +136,7 @@ class Send(Sink[Any], TakesColumns):
             is_overdue = on_columns.overdue_rows(times, self._outbox.frontier, self._windows)
             if is_overdue.any():
                 (rows,), (others,) = is_overdue.nonzero(), (~is_overdue).nonzero()
-                overdue = columns.at(rows).tolist(), times.at(rows).tolist()
+                overdue = Batch(columns.at(rows).tolist(), times.at(rows).tolist())
                 columns, times = columns.at(others), times.at(others)
         if len(columns):
             extract = on_columns.extract_of(columns, self.reads)
@@ -147,7 +145,7 @@ class Send(Sink[Any], TakesColumns):
             pile = lane.pile(on_columns.ColumnPile, (extract.kinds, times and times.seconds.dtype.kind))
             pile.parts.append((extract, times and times.seconds, shards))
         if overdue is not None:
-            self._add_overdue(*overdue)
+            self._outbox.gauge.foresee(self._add_overdue, "in", overdue)
         self._count(count)
 
     def room(self) -> tuple[int, float]:
@@ -213,6 +211,14 @@ class Send(Sink[Any], TakesColumns):
             shards = self._receivers[0] if self._shards_of is None else self._shards_of(lists[0])
             lane.pile(RowPile, len(lists)).add(shards, lists)
 
+    def _add_in_order(self, _port: str, batch: Batch) -> None:
+        if not batch.times:
+            self._add_rows(self._lane, batch.items)
+        elif self.keeps_times:
+            self._add_rows(self._lane, batch.items, plain_times(batch.times), self._watermarks_before(batch.times))
+        else:
+            self._add_rows(self._lane, batch.items, batch.times)
+
     def _add_by_time(self, items: list[Any], times: list[float], windows: Tumbling | Sliding) -> None:
         """Put the items that are on time into the fast lane, and the others behind their watermarks."""
         frontier = self._outbox.frontier
@@ -230,11 +236,12 @@ class Send(Sink[Any], TakesColumns):
             return
         is_on_time = [not each for each in is_overdue]
         self._add_rows(self._fast_lane, list(compress(items, is_on_time)), list(compress(plain, is_on_time)))
-        self._add_overdue(list(compress(items, is_overdue)), list(compress(times, is_overdue)))
+        overdue = Batch(list(compress(items, is_overdue)), list(compress(times, is_overdue)))
+        self._outbox.gauge.foresee(self._add_overdue, "in", overdue)
 
-    def _add_overdue(self, items: list[Any], times: list[float]) -> None:
+    def _add_overdue(self, _port: str, batch: Batch) -> None:
         """Add items, each behind the watermark that its time may carry."""
-        self._outbox.gauge.foresee(times)
+        items, times = batch.items, batch.times or []
         plain = plain_times(times)
         start = 0
         for index, watermark in enumerate(watermarks_of(times)):
@@ -250,12 +257,12 @@ class Send(Sink[Any], TakesColumns):
             self._seal()
         self._update_flow_control()
 
-    def _with_watermarks(self, times: list[float]) -> list[list[float]]:
-        """Return the plain times, and the watermark before each. That may have come alone, or with an earlier item."""
+    def _watermarks_before(self, times: list[float]) -> list[float]:
+        """Return the watermark before each item. It may have come alone, or with an earlier item."""
         newest = max(self._newest_watermark, self._outbox.promised)  # the runner knows that of before a resume too
         watermarks = [newest := each if each > newest else newest for each in watermarks_of(times)]
         self._newest_watermark = newest
-        return [plain_times(times), watermarks]
+        return watermarks
 
     def _place_watermark(self) -> None:
         """Put the pending watermark behind the items so far."""

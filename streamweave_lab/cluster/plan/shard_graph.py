@@ -81,7 +81,8 @@ def graph_of_shard(
         name = exchange_name(edge)
         fields = fields_sent(plan, each)
         if source in own_nodes:
-            default_capacity = None if adapts else DEFAULT_CAPACITY if isinstance(fields, str) else _COLUMNS_CAPACITY
+            fixed_capacity = DEFAULT_CAPACITY if isinstance(fields, str) else _COLUMNS_CAPACITY
+            default_capacity = None if adapts else fixed_capacity
             route = Route(shard, senders=len(plan.places[source]), capacity=edge.capacity or default_capacity)
             # Only a shard with a source can hold items back; others pass on what they get.
             if route.capacity is None and has_source:

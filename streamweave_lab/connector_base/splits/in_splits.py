@@ -19,7 +19,7 @@ from copy import copy
 from functools import partial
 from hashlib import sha256
 from math import inf
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.connector_base.splits.progress import UNKNOWN, ShardProgress
 from streamweave_lab.connector_base.splits.split import Refused, Split, Steps
@@ -58,6 +58,8 @@ class InSplits(Source[T]):
     """How many more items must be read and dropped, to reach the position that `seek` was given."""
     _part: tuple[int, int] | None = None
     """Which part of the splits this source reads, and how many parts there are; None if it reads all."""
+    _shared_by_parts: dict[Any, Any] | None = None
+    """What the parts in one process need to find out only once."""
     _other_shards: Callable[[], ShardProgress] | None = None
     """Returns how far the other parts have come; None unless the source is divided among shards."""
     _has_several = True
@@ -70,7 +72,9 @@ class InSplits(Source[T]):
         if not self._has_several:
             return (self,)
         parts = [copy(self) for _ in range(number)]
+        shared: dict[Any, Any] = {}
         for index, part in enumerate(parts):
+            part._shared_by_parts = shared
             part._part = (index, number)
         return parts
 

@@ -74,6 +74,8 @@ class Content:
         """Whether it is one of many files, which cannot all stay open, and so is read through a PooledFile."""
         self.max_records_at_once = sys.maxsize
         """How many records its reader should make at once, at most, so that many open files fit in memory."""
+        self.is_sample = False
+        """Whether it is opened only for what it shows about the format of all files, so that no record is needed."""
         self.is_among_few = False
         """Whether the file is read alone or in turns with a few others, so that its reader may take more memory."""
         self._size: FileSize | None = None

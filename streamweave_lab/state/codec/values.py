@@ -47,6 +47,7 @@ CHUNK = 4096
 _SCALARS = frozenset({type(None), bool, int, float, str, bytes})
 _TUPLE = frozenset({tuple})
 _DICT = frozenset({dict})
+_UTC = [Ext(Code.TIMEDELTA, encoder.encode((0, 0, 0))), None]
 _MAX_MEAN_ROW_FIELDS = 16
 """Wider rows are not encoded a chunk at a time, which would hold the GIL for too long."""
 FACTORIES: dict[str, Any] = {cls.__name__: cls for cls in (list, dict, set, int, float, str, tuple)} | {"": None}
@@ -127,6 +128,8 @@ def _write_str(_writer: Writer, value: str) -> Any:
 
 def _write_datetime(writer: Writer, value: dt.datetime) -> Ext:
     when = (value.year, value.month, value.day, value.hour, value.minute, value.second, value.microsecond)
+    if value.tzinfo is dt.UTC:  # as in the result of each window; this gives the same bytes sooner
+        return Ext(Code.DATETIME, encoder.encode((*when, value.fold, _UTC)))
     return writer.ext(Code.DATETIME, *when, value.fold, _storable_zone(value))
 
 

@@ -11,6 +11,7 @@ and a file whose items are not needed yet may have to drop them, and read them a
 from __future__ import annotations
 
 from contextlib import closing, suppress
+from copy import deepcopy
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -126,7 +127,13 @@ class TextReader(Reader):
         # A source sets this flag if a file's format may depend on other files. `known` has the findings so far.
         if not getattr(self._node, "_samples_first_files", False) or self._findings.known:
             return
-        for file in islice(files(), SAMPLED_FILES):
+        first_files = list(islice(files(), SAMPLED_FILES))
+        names = tuple(file.name for file in first_files)
+        findings, shared = self._findings, self._node._shared_by_parts
+        if shared and names in shared:  # another shard of this process has sampled them, and gives the warnings
+            findings.known, findings.fractions = deepcopy(shared[names])
+            return
+        for file in first_files:
             text = self._new_text(file)
             text.max_parse_bytes = 1  # only the sample matters, so parse as little as possible
             # Errors are reported when the file is read, unless another file has settled the question by then.
@@ -137,6 +144,8 @@ class TextReader(Reader):
                         text.feed(chunk, opened)
                     yield 0 if chunk else THREAD_POLL_SECONDS
                 text.begin(complete=True)  # a file that is shorter than a sample is shown whole
+        if shared is not None and findings.known:
+            shared[names] = deepcopy((findings.known, findings.fractions))
 
 
 def state_at_last_sent(text: TextFile | None, split: Split | None) -> dict[str, Any] | None:

@@ -114,6 +114,8 @@ class _ColumnarSource(RecordSource, GivesColumns):
                 each: path_columns[each] for each in output_columns if each in path_columns and each not in file_columns
             }
             self._findings.note_columns(content.name, names)
+            if content.is_sample:
+                return
             if isinstance(self.types, type):
                 typed = TypedRows(self.types, added)
                 # This warns if a field gets its default because its column seems to be renamed.

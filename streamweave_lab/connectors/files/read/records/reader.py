@@ -258,6 +258,7 @@ class RecordReader(Reader):
             # Every shard samples the same first files, so that all of them detect the same columns and types.
             for file in islice(listing.files.values(), SAMPLED_FILES):
                 with closing(self._open_file(file, Progress())) as opened:
+                    opened.content.is_sample = True
                     # An error is reported later, when the file is really read.
                     opened.read(min_records=1, max_batch_records=1)
         own_files = (file for file in listing.files.values() if self._files.is_mine(file.name))

@@ -34,7 +34,7 @@ from streamweave_lab.engine.core.event_time.lateness.trail import (
     watermarks_by_position,
     watermarks_by_time,
 )
-from streamweave_lab.graph.batch import BehindTime, watermarks_of
+from streamweave_lab.graph.batch import Batch, BehindTime, watermarks_of
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.status.lateness.figures import SAMPLES, STEPS, LateFigures, LateItem, merged_figures, under_lags
 from streamweave_lab.status.losses import Loss
@@ -180,23 +180,24 @@ class Gauge:
         if len(self._samples) < SAMPLES or self._runner.core.clock.now() >= self._sample_due:
             self._keep_samples(self.write, items, times)
 
-    def foresee(self, times: list[float]) -> None:
-        """Measure the items that other shards of a cluster may find late.
+    def foresee(self, process: Callable[[str, Batch], None], port: str, batch: Batch) -> None:
+        """Measure the items that other shards of a cluster may find late, and then `process` the batch.
 
         This is for a node that sends items to those shards. The items may be in time there if another sender holds the
         watermark back, but a second run cannot count on that.
         """
-        frontier, closes = self._runner.frontier, self._rule.closes
+        frontier, closes, times = self._runner.frontier, self._rule.closes, batch.times
         with suppress(TypeError, ValueError, ArithmeticError):  # the receiver refuses items without a usable time
-            if self._runner.rows_behind:
+            if times and self._runner.rows_behind:
                 pairs = zip(times, map(max, watermarks_of(times), repeat(frontier)), strict=True)
                 if late := [time for time, before in pairs if time <= before and closes(time)[0] <= before]:
                     self._measure(self.ways[self._runner.reading], late)
-            elif (earliest := min(times)) <= frontier and closes(earliest)[0] <= frontier:
+            elif times and (earliest := min(times)) <= frontier and closes(earliest)[0] <= frontier:
                 ordered = sorted(times)
                 late_count = bisect_right(ordered, frontier, key=lambda time: closes(time)[0])  # of closed windows
                 latest = ordered[late_count - 1]
                 self._measure(self.ways[self._runner.reading], [time for time in times if time <= latest])
+        process(port, batch)
 
     def figures(self) -> LateFigures | None:
         """Return what was counted; None if a source has an infinite lag, which JSON cannot hold. From any thread."""
