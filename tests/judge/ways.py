@@ -22,6 +22,7 @@ from streamweave_lab.operators import Ranking
 from tests.judge.cases import Case
 from tests.judge.questions.question import Question
 from tests.judge.tables import LARGE
+from tests.stored_blocks import blocks_through_bytes
 
 Row = dict[str, Any]
 WAYS = ("rows", "columns", "shards")
@@ -141,7 +142,8 @@ def _run(graph: sw.Graph, way: str, shards: int, answer: Answer) -> None:
         with patch.object(plan, "_missing_library", lambda: "the judge wants them"):
             run = graph.run_to_end()
     elif way == "shards":
-        run = graph.run_to_end(shards=shards)
+        with blocks_through_bytes():
+            run = graph.run_to_end(shards=shards)
     else:
         with _noting_columns(answer):
             run = graph.run_to_end()

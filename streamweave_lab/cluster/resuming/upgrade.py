@@ -121,7 +121,7 @@ def prepare_upgrade(
     # Sinks may have written rows after this state was saved.
     after, sink_effects = settle_later_output(store, state, graph, plan, moved)
     warnings = tuple(_warn_of_changed_keys(node) for node in misplaced_nodes(saved, graph))
-    warnings += tuple(Effect(node, "node.rows_lack_fields", sentence) for node, sentence in lacking.items())
+    warnings += tuple(Effect(node, "data.rows_lack_fields", sentence) for node, sentence in lacking.items())
     if store is None or state.savepoint is None:
         return Upgrade(state, saved, after, changes, effects=sink_effects + warnings)
 
