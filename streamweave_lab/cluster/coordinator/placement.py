@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
+from itertools import cycle, islice
 
 from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
 
@@ -18,6 +20,27 @@ def idlest(workers: Sequence[str], placed: Mapping[int, str]) -> str:
     """Return the worker with the fewest shards."""
     shard_counts = Counter(placed.values())
     return min(workers, key=lambda worker: shard_counts[worker])
+
+
+def input_bytes(plan: SpreadPlan) -> Counter[int]:
+    """Return by shard how much its sources have to read, as far as this machine can see. It waits for the disk."""
+    sizes = Counter[int]()
+    for name, parts in plan.parts.items():
+        if isinstance(source := plan.graph[name], InSplits):
+            sizes.update(source._bytes_by_part(len(parts)))
+    return sizes
+
+
+def first_places(workers: Sequence[str], shards: Collection[int], sizes: Counter[int]) -> dict[int, str]:
+    """Return a worker for each shard, so that all get equally many shards, and about equal `sizes` of input."""
+    seats = list(islice(cycle(workers), len(shards)))
+    loads = Counter[str]()
+    placed = {}
+    for shard in sorted(shards, key=lambda shard: -sizes[shard])[: len(seats)]:
+        placed[shard] = worker = min(seats, key=loads.__getitem__)
+        seats.remove(worker)
+        loads[worker] += sizes[shard]
+    return placed
 
 
 def next_move(workers: Sequence[str], placed: Mapping[int, str], fixed: Collection[int]) -> tuple[int, str] | None:

@@ -45,10 +45,10 @@ def kill_silent_workers(cluster: Coordinator) -> None:
             cluster.events.add("worker.ended", message, level="warning")
 
 
-async def start_shard(cluster: Coordinator, shard: KnownShard) -> None:
-    """Start a shard on the worker with the fewest shards. If that fails, it goes missing and is started again."""
+async def start_shard(cluster: Coordinator, shard: KnownShard, address: str | None = None) -> None:
+    """Start a shard at `address`, or on the worker with the fewest. If that fails, it is later started again."""
     if available := cluster.available_workers():
-        shard.worker = cluster.heartbeats.members[idlest(available, cluster.roster.placed())]
+        shard.worker = cluster.heartbeats.members[address or idlest(available, cluster.roster.placed())]
         shard.submitted_at = SYSTEM_CLOCK.now()
         with suppress(UnreachableError):
             await cluster.workers.submit(cluster.job, cluster.run_number, shard.number, shard.worker.address)

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster import worker
 from streamweave_lab.cluster.coordinator import handover, repairs, standby
+from streamweave_lab.cluster.coordinator.placement import first_places, input_bytes
 from streamweave_lab.cluster.coordinator.roster import MISSING_SECONDS, KnownShard
 from streamweave_lab.cluster.messages import pack
 from streamweave_lab.cluster.plan.spread import plan_spread
@@ -98,9 +99,12 @@ async def _open_shards(cluster: Coordinator, left: handover.Handover | None) -> 
     if left is not None and cluster.may_stand_by:  # its own journal lacks what other coordinators have changed
         await cluster.changes.continue_history(left.changes)
         cluster.config_target.send_present()
-    for number in sorted(frozenset[int]().union(*cluster.plan.places.values())):  # each shard that runs a node
+    numbers = sorted(frozenset[int]().union(*cluster.plan.places.values()))  # each shard that runs a node
+    sizes = await asyncio.to_thread(input_bytes, cluster.plan)
+    places = first_places(cluster.available_workers(), numbers, sizes)
+    for number in numbers:
         cluster.roster.shards[number] = shard = KnownShard(number)
-        await repairs.start_shard(cluster, shard)
+        await repairs.start_shard(cluster, shard, places.get(number))
     cluster.order()  # no change, but it makes the next rounds quick
 
 

@@ -78,6 +78,10 @@ class InSplits(Source[T]):
             part._part = (index, number)
         return parts
 
+    def _bytes_by_part(self, parts: int) -> Mapping[int, int]:
+        """Return how much each of so many parts would read, if that can be seen without a server."""
+        return {}
+
     def poll(self, limit: int) -> Poll[T]:
         """Return at most `limit` items. An empty list means that the source is working, and should be asked again."""
         splits, steps = self._splits, self._steps

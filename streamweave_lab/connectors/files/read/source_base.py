@@ -12,7 +12,9 @@ a copy of the source that reads a part of the files.
 from __future__ import annotations
 
 import os
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from copy import copy
 from dataclasses import replace
 from datetime import datetime
@@ -141,6 +143,14 @@ class FileSourceBase(InSplits[T], Divisible):
             self.follow,
             keeps_logs_together=self.follow and self._follows_logs,
         )
+
+    def _bytes_by_part(self, parts: int) -> Counter[int]:
+        sizes = Counter[int]()
+        with suppress(OSError, ValueError, GraphError):  # the shards report these, if they meet them too
+            if parts > 1 and (files := self._files).is_local:
+                for file in files.find().files.values():
+                    sizes[files.part_for(file.name, parts)] += Path(str(file.place)).stat().st_size
+        return sizes
 
     @property
     def _class_names(self) -> tuple[str, ...]:
