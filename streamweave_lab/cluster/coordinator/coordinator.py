@@ -62,6 +62,8 @@ MARGIN_SECONDS = 5.0
 """How long shards have to report their end after the timeout of a drain, suspend or stop."""
 _ROUND_SECONDS = 0.5
 _QUICK_ROUND_SECONDS = 0.03
+_LAST_ROUND_SECONDS = 0.1
+"""Between rounds once all sources have ended, so that the end of the run is noticed soon."""
 _IDLE_ROUND_SECONDS = 1.0
 _STORE_SECONDS = 2.0
 """How long to wait for the store where the run can do without it."""
@@ -342,8 +344,10 @@ class Coordinator:
         self._wake_waiters()
         if not self._is_over():
             # Rounds are quick after new orders, because somebody waits for their effect. Then they slow down.
-            longest = _IDLE_ROUND_SECONDS if self.roster.is_idle() else _ROUND_SECONDS
-            pause = min(longest, _QUICK_ROUND_SECONDS + (self.last_round_at - self._ordered_at) / 10)
+            is_ending = all(node.state == "ended" for node in self.status.nodes if node.role == "source")
+            at_work = _LAST_ROUND_SECONDS if is_ending else _ROUND_SECONDS
+            longest = _IDLE_ROUND_SECONDS if self.roster.is_idle() else at_work
+            pause = min(longest, _QUICK_ROUND_SECONDS + (self.last_round_at - self._ordered_at) / 6)
             await self.rest(pause)
 
     def _update_lifecycle(self) -> None:

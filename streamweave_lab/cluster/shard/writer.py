@@ -105,7 +105,7 @@ class ShardWriter(CheckpointWriter):
         self.error: Exception | None = None
         """Why the last commit failed; None if it did not."""
         self.seconds = 0.0
-        """The processor time of the last commit, without the share of its blocks, which rarer commits would not save."""
+        """The processor time of the last commit, without the share of its blocks, which rarer commits do not save."""
         self.waited = 0.0
         """The seconds that the last commit spent in the store, and in the queue for a connection."""
 

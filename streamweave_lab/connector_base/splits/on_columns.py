@@ -58,6 +58,8 @@ class ColumnWork:
         self._source = source
         self._time = time
         self._ahead = ahead
+        self.are_kept = source._columns_wanted is not None and not source._columns_wanted.becomes_rows
+        """Whether the later nodes need no rows, as planned at the start."""
         self._interleaved_count = 0
         """How many items were interleaved as columns."""
         self._needed_as_rows_count = 0
@@ -106,8 +108,7 @@ class ColumnWork:
 
     def _are_rows_needed(self, split_count: int) -> bool:
         """Return whether later nodes need so many rows that interleaving columns would be slower than merging rows."""
-        wanted = self._source._columns_wanted  # what the later nodes do with columns, as planned at the start
-        if wanted is not None and wanted.becomes_rows and split_count > _MAX_INTERLEAVED_IF_ROWS_NEEDED:
+        if not self.are_kept and split_count > _MAX_INTERLEAVED_IF_ROWS_NEEDED:
             return True
         # Otherwise go by experience: more than a quarter so far, after an allowance of one block.
         return self._needed_as_rows_count > BLOCK_ROWS + self._interleaved_count // 4

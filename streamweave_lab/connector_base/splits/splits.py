@@ -42,6 +42,8 @@ MAX_LEAD_ITEMS = 10_000
 """This many items may be sent ahead of a quiet split, whatever their event times."""
 MAX_LEAD_ITEMS_OVER_PEERS = 250_000
 """The same for the splits of other shards. It is higher because their reports take about a second."""
+_LEAD_ON_COLUMNS = 4
+"""A source of columns may be so many times as far ahead of other shards, because it sends that much more meanwhile."""
 NEW_SPLIT_GRACE_SECONDS = 1.0
 """After a split has appeared, event time stands still for this long, because more of the same period may follow."""
 
@@ -121,7 +123,8 @@ class Splits:
         self._graces: list[_Grace] = []
         # These two count the items that were sent ahead of quiet splits and of peers, and say when to stop.
         self._lead_over_quiet = LeadLimit(MAX_LEAD_ITEMS)
-        self._lead_over_peers = LeadLimit(MAX_LEAD_ITEMS_OVER_PEERS)
+        factor = _LEAD_ON_COLUMNS if columns is not None and columns.are_kept else 1
+        self._lead_over_peers = LeadLimit(MAX_LEAD_ITEMS_OVER_PEERS * factor)
 
     # --- For the reader ---
 
