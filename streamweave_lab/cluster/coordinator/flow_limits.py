@@ -15,8 +15,9 @@ from math import inf
 from streamweave_lab.cluster.exchange import exchange_name
 from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, Credit
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan
+from streamweave_lab.engine.core.admission import is_cheap
 from streamweave_lab.graph.drawing.shape import split_port
-from streamweave_lab.graph.facts import Facts, facts_of
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 
@@ -81,11 +82,10 @@ def _item_limit(
     `later_limits` has the same number for each later node, by name.
     """
     items_done = sum(node.items_in.values()) - node.unfinished
-    facts = facts_of(plan.graph[node.name])
-    if facts.is_quick:
+    if facts_of(plan.graph[node.name]).is_quick:
         return inf
     limit: float
-    if items_done < _ENOUGH_IF_CHEAP and _is_cheap(facts, is_sink=node.role == "sink"):
+    if items_done < _ENOUGH_IF_CHEAP and is_cheap(plan.graph[node.name]):
         limit = _UNMEASURED_IF_CHEAP
     elif items_done <= 0 or node.seconds_each is None:
         return 0.0
@@ -94,12 +94,6 @@ def _item_limit(
     for edge in output_edges:
         limit = min(limit, _limit_through(edge, later_limits[edge.receiver], items_done))
     return limit
-
-
-def _is_cheap(facts: Facts, *, is_sink: bool) -> bool:
-    """Return whether a node runs no code of the user's, and waits neither for the clock nor for a server."""
-    needs_server = is_sink and not (facts.keeps or facts.file)
-    return not (facts.functions or facts.limits_rate or facts.postpones or needs_server)
 
 
 def _limit_through(edge: EdgeStatus, receiver_limit: float, items_done: int) -> float:

@@ -28,6 +28,8 @@ On each such edge, a block counts as read only when its last receiver has read i
 """
 _SLOW_HOP_SHARE = 0.05
 """The same if a slow node sets the pace. More items would then only delay a drain, which must finish them all."""
+_ROUND_TRIP_SHARE = 0.75
+"""A credit covers this share of a round trip. That includes the work on the items, so with all it would run away."""
 _CREDIT_BYTES = 24_000_000
 """The credits of an edge count up to this size. Above it the speed of the store matters, which only commits show."""
 _UNKNOWN_ITEM_BYTES = 500
@@ -136,16 +138,15 @@ class FlowControl:
 
     def _fitted(self, credit: Credit) -> Credit:
         """Return a credit for the present round trips and the size of the items."""
-        # A round trip includes the work on the items. With all of it, a credit would keep stretching itself.
-        seconds = max(_FLIGHT_COMMITS * self._outgoing.commit_seconds, 0.75 * min(self._allowance.round_trips))
-        credit = credit.stretched(seconds / _FLIGHT_SECONDS)
-        item_bytes = self._outgoing.item_bytes.get(self._edge, _UNKNOWN_ITEM_BYTES) + _ITEM_OVERHEAD_BYTES
-        items = min(credit.items, _CREDIT_BYTES // (item_bytes * credit.senders))
         if credit.window_seconds and self._event_seconds:  # the results of one window may already be seconds of work
             in_a_window = self._total_items * credit.window_seconds / self._event_seconds
             if self._total_items - self._in_flight() < _FIRST_WINDOWS * in_a_window:
-                items = ceil(min(items, in_a_window))
-        return credit._replace(items=items)
+                credit = credit._replace(items=ceil(min(credit.items, in_a_window)))
+        delay = (_FLIGHT_COMMITS * self._outgoing.commit_seconds - _FLIGHT_SECONDS) * (1 + self._route.later_hops)
+        seconds = max(_FLIGHT_SECONDS + delay, _ROUND_TRIP_SHARE * min(self._allowance.round_trips))
+        credit = credit.stretched(seconds / _FLIGHT_SECONDS)
+        item_bytes = self._outgoing.item_bytes.get(self._edge, _UNKNOWN_ITEM_BYTES) + _ITEM_OVERHEAD_BYTES
+        return credit._replace(items=min(credit.items, _CREDIT_BYTES // (item_bytes * credit.senders)))
 
     def _allowed(self) -> int:
         """Return how many items may be in flight now."""

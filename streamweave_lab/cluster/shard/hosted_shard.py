@@ -34,7 +34,6 @@ from streamweave_lab.cluster.shard.pacing.pacer import Pacer
 from streamweave_lab.cluster.shard.tables import ClusterRecord, ShardLog, ShardRecord, Wanted
 from streamweave_lab.cluster.shard.writer import ShardWriter
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine.event_loop import scheduler_of
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
@@ -59,8 +58,6 @@ _STARTS_WITHOUT_BACKOFF = 3
 _LONGEST_WAIT_SECONDS = 60.0
 """The longest wait before a start, and at the gate for a silent coordinator."""
 _RETRY_SECONDS = 1.0
-_SLICE_SECONDS = 0.006
-"""The time slice of the event loop. It is longer than in a notebook's kernel, because no cell waits for this loop."""
 _LEFT_OUT_OF_ANSWERS: dict[str, Any] = {"events": (), "config": None, "tunable": {}}
 """Parts of a shard's Status. Events travel separately, and the coordinator knows the rest."""
 
@@ -347,7 +344,6 @@ class HostedShard:
         if run.checkpointer is not None:
             # While there is a savepoint, sinks must keep their journals for longer, to be able to go back to it.
             run.checkpointer.commits.keep_journals(self._has_savepoints)
-        scheduler_of(asyncio.get_running_loop()).slice_seconds = _SLICE_SECONDS
         self._problem = self._ending = None
         run.on_end(self.changed.set)
         return _OpenShard(run, writer, outgoing, blocks)

@@ -23,7 +23,7 @@ from collections.abc import Mapping
 from math import inf
 from typing import NamedTuple, Protocol
 
-from streamweave_lab.engine.core.batch_size import TURN_SECONDS
+from streamweave_lab.engine.core.batch_size import LARGEST_OF_COLUMNS, TURN_SECONDS
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import BLOCKED, Timer, Turns
 from streamweave_lab.engine.core.node_rates import Gain, Load, Speed
@@ -31,7 +31,11 @@ from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.selective import SelectiveRunner
+from streamweave_lab.engine.core.runners.shard_ends import ReceivingEndRunner, SendingEndRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
+from streamweave_lab.engine.core.runners.split_source import SplitsRunner
+from streamweave_lab.graph.facts import facts_of
+from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.walks import nodes_before
 
 QUEUE_SECONDS = 0.5
@@ -42,6 +46,9 @@ LOOP_SECONDS = 0.1
 """The work that may wait for a node on the event loop."""
 SHARD_LOOP_SECONDS = 0.02
 """The same in a shard. It is less, because one loop runs many shards, whose work adds up."""
+_CHEAP_ROWS = 128
+_CHEAP_COLUMNS = 8192
+"""In a shard, a cheap node may always take so many items. Only other threads and processes make its turns seem slow."""
 _SLOW_NODES = 3
 """All nodes on the event loop together may have as much work as so many of them."""
 _LONG_CALL_SECONDS = 1.0
@@ -142,7 +149,9 @@ class Admission:
         is_shard = core.graph.cluster_run is not None
         self._fewest = 1 if is_shard else 2
         """The fewest items that a node on the event loop is allowed."""
-        self._loop_seconds = SHARD_LOOP_SECONDS if is_shard else LOOP_SECONDS
+        self.slowdown = 1.0
+        """Turns and the work that waits for them may take so many times as long, because the machine is busy."""
+        self._usual_loop_seconds = SHARD_LOOP_SECONDS if is_shard else LOOP_SECONDS
         self._queue_seconds = SHARD_QUEUE_SECONDS if is_shard else QUEUE_SECONDS
         limited = _after_unsized_edges(core) if core.batch_size is None else set()
         self._receivers = [
@@ -176,8 +185,17 @@ class Admission:
         self.due = inf
         """When to review next (-inf: at once; inf: never). The core first lets all nodes but the sources work."""
 
+    @property
+    def _loop_seconds(self) -> float:
+        return self._usual_loop_seconds * self.slowdown
+
     def begin(self) -> None:
         """Note that the sources are open."""
+        core = self._core
+        if core.graph.cluster_run is not None and core.batch_size is None:
+            for runner in filter(_has_cheap_turns, core.runners):
+                is_on_columns = runner.cost.largest == LARGEST_OF_COLUMNS
+                runner.limit = runner.lowest_limit = _CHEAP_COLUMNS if is_on_columns else _CHEAP_ROWS
         if self._is_needed:
             self.review(self._core.clock.now())
 
@@ -348,7 +366,7 @@ class Admission:
             batches = max(1, int(min(rate * self._loop_seconds, ramp)) // runner.limit)
             return _Allowance(max(batches * runner.limit, self._fewest), rate, batch=runner.limit)
         batch = min(runner.limit, 2)  # a batch of two shows whether a turn has a fixed cost
-        least = max(batch, self._fewest)
+        least = max(batch, self._fewest, runner.lowest_limit)
         if per_item is None or rate * self._loop_seconds <= least:
             return _Allowance(least, rate, batch=batch)
         return _Allowance(max(least, int(min(rate * self._loop_seconds, ramp))), rate, per_item, batch)
@@ -404,6 +422,18 @@ class Admission:
             if may_take < items:
                 items, tightest = may_take, room
         return Room(items, rate, cost, tightest.edge, tightest.is_sized)
+
+
+def is_cheap(node: Node) -> bool:
+    """Return whether a node runs no code of the user's, and waits neither for the clock nor for a server."""
+    facts = facts_of(node)
+    needs_server = isinstance(node, Sink) and not (facts.keeps or facts.file)
+    return not (facts.functions or facts.limits_rate or facts.postpones or needs_server)
+
+
+def _has_cheap_turns(runner: NodeRunner) -> bool:
+    """Return whether a node is cheap, is an end of an edge between shards, or only hands on what splits have read."""
+    return isinstance(runner, SendingEndRunner | ReceivingEndRunner | SplitsRunner) or is_cheap(runner.node)
 
 
 def _room_after_latency(room: Room, latency: float) -> float:

@@ -239,7 +239,8 @@ class Core(BarrierTracker):
                     self._count_down_yielding(seconds)
                 # Only a turn that was full or slow says something about the right size of batches.
                 if adapting and (taken >= runner.limit or seconds > TURN_SECONDS) and taken:
-                    runner.limit = runner.cost.next_limit(runner.limit, taken, seconds)
+                    fitting = runner.cost.next_limit(runner.limit, taken, seconds / self.admission.slowdown)
+                    runner.limit = max(fitting, runner.lowest_limit)
                     # `fixed` is what a turn costs however few items it takes. If it dominates, let more items gather.
                     if runner.cost.fixed > max(TURN_SECONDS, seconds / 2):
                         self._let_others_first(runner, runner.cost.fixed)

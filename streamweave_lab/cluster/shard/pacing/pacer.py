@@ -23,8 +23,10 @@ from typing import TYPE_CHECKING
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.shard.commit import publish_progress
 from streamweave_lab.cluster.shard.pacing.changes import ChangeDetector
+from streamweave_lab.cluster.shard.pacing.contention import Contention
 from streamweave_lab.cluster.shard.pacing.idle import CONFIRM_SECONDS, IdlePeriod, IdleShards
 from streamweave_lab.engine.core.interfaces import NO_ITEM
+from streamweave_lab.engine.event_loop import scheduler_of
 from streamweave_lab.engine.lifecycle import State
 
 if TYPE_CHECKING:
@@ -51,6 +53,10 @@ _EARLY_SECONDS = 0.04
 _MANY_ITEMS = 2000
 _MANY_SECONDS = 0.2
 """The same for a shard that has taken in `_MANY_ITEMS` since its commit. Large blocks then matter more than latency."""
+_SLICE_SECONDS = 0.006
+"""The time slice of the event loop. It is longer than in a notebook's kernel, because no cell waits for this loop."""
+_TOLERATED_SLOWDOWN = 4.0
+"""Commits become rarer on a machine that is busier than this."""
 
 
 class Pacer:
@@ -70,6 +76,17 @@ class Pacer:
         self.next_early_at = 0.0
         """No shard commits early before this time. Each early commit moves it on, to keep to `_EARLY_SHARE`."""
         self.runs: set[LocalRun] = set()
+        self.contention = Contention()
+        self._adapt_at = 0.0
+
+    def adapt_to_machine(self) -> None:
+        """Give the nodes longer turns while other processes keep this one waiting. It looks once a second."""
+        if (now := SYSTEM_CLOCK.now()) >= self._adapt_at:
+            self._adapt_at = now + 1.0
+            self.contention.update()
+            scheduler_of(asyncio.get_running_loop()).slice_seconds = _SLICE_SECONDS * self.contention.slowdown
+            for run in self.runs:
+                run.core.admission.slowdown = self.contention.slowdown
 
     @property
     def is_busy(self) -> bool:
@@ -132,6 +149,7 @@ class _CommitLoop:
         try:
             while self._blocks.error is None:
                 self._wakeup.clear()
+                self._pacer.adapt_to_machine()
                 seconds = await self._commit_if_due()
                 self._publish_progress_if_due()
                 await self._sleep(min(seconds, _EARLY_SECONDS) if self._outgoing.is_full else seconds)
@@ -248,7 +266,8 @@ class _CommitLoop:
         self._committed_at = self._interval_began_at = SYSTEM_CLOCK.now()
         self._last_commit_seconds = self._committed_at - began
         self._processor_seconds.append(self._writer.seconds)
-        affordable_interval = median(self._processor_seconds) * len(pacer.runs) / _COMMIT_SHARE
+        cost = median(self._processor_seconds) * max(1.0, pacer.contention.slowdown / _TOLERATED_SLOWDOWN)
+        affordable_interval = cost * len(pacer.runs) / _COMMIT_SHARE
         self._interval = max(pacer.base_interval, round(min(affordable_interval, _MAX_INTERVAL_SECONDS), 1))
         self._writer.every = self._interval
         # With a slow store more items must be on their way, or the receivers would run out of work between commits.

@@ -30,8 +30,6 @@ from streamweave_lab.graph.on_columns import NeedsRows, TakesColumns, split_for_
 
 _LONGER_TURNS = 1.5
 """A turn on columns may take so many times as long as one on rows, because its fixed cost is high."""
-_FEWEST_IN_A_SHARD = 8192
-"""The lowest limit for the rows of a turn in a worker. Its other threads make turns seem slow, and no cell waits."""
 
 
 def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> None:
@@ -52,8 +50,6 @@ def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> Non
         else:
             runner.cost = _ColumnsCost()
             runner.process = partial(_process, runner.node)
-        if runner.core.graph.cluster_run is not None:
-            runner.cost.fewest = _FEWEST_IN_A_SHARD
 
 
 def _keep_freed_memory() -> None:
@@ -86,12 +82,11 @@ class _ColumnsCost(TurnCost):
     stays 0. Otherwise the scheduler would let input pile up for larger turns, in vain: columns are never joined.
     """
 
-    __slots__ = ("_measured", "fewest")
+    __slots__ = ("_measured",)
 
     def __init__(self) -> None:
         super().__init__(LARGEST_OF_COLUMNS)
         self._measured = TurnCost(LARGEST_OF_COLUMNS)
-        self.fewest = 1
 
     def next_limit(self, limit: int, taken: int, seconds: float) -> int:
         """Return how many items to take next, after a turn that took `taken` items and `seconds`.
@@ -99,7 +94,7 @@ class _ColumnsCost(TurnCost):
         It is a power of two, which divides a block without a small remainder that would cost a turn of its own.
         """
         fitting = self._measured.next_limit(limit, taken, seconds / _LONGER_TURNS)
-        return max(1 << round(log2(fitting)), min(self.fewest, 2 * limit))
+        return 1 << round(log2(fitting))
 
 
 class _ColumnsPoller(_ColumnsCost):

@@ -210,6 +210,7 @@ class RunnerBase:
         # Turns
         self.limit = core.batch_size or _FIRST_BATCH
         """The most items that the next turn takes. `cost` adapts it."""
+        self.lowest_limit = 1
         self.cost = TurnCost()
         self.taken = 0
         """Items of the turn in progress. They are lost if it fails."""
