@@ -28,7 +28,7 @@ _QUICK_CREDIT = 50_000
 _ENOUGH_IF_CHEAP = 20_000
 """The time of a cheap node counts from so many items on. Before that, it is mostly the fixed cost of small turns."""
 _UNMEASURED_IF_CHEAP = 200_000
-"""The credit for a cheap node until then."""
+"""The credit for a cheap node on rows until then."""
 _GROWTH_IF_MEASURED = 1000
 """A speed that was measured on few items is uncertain. So a node gets at most this many per finished item."""
 _GROWTH_IF_UNREACHED = 30
@@ -86,7 +86,7 @@ def _item_limit(
         return inf
     limit: float
     if items_done < _ENOUGH_IF_CHEAP and is_cheap(plan.graph[node.name]):
-        limit = _UNMEASURED_IF_CHEAP
+        limit = _MAX_CREDIT if node.on_columns else _UNMEASURED_IF_CHEAP
     elif items_done <= 0 or node.seconds_each is None:
         return 0.0
     else:
