@@ -27,7 +27,7 @@ from time import perf_counter
 from typing import Any
 
 import streamweave_lab as sw
-from streamweave_lab.connectors import Lines
+from streamweave_lab.connectors import CSV, Lines
 from tests.benchmarks.columns import shop_jobs, table_jobs
 from tests.benchmarks.report import Result, alone, answer, median, sized, told
 from tests.benchmarks.throughput.workloads import _zipf, itself, one_more, words
@@ -39,6 +39,7 @@ JOBS = {
     "parquet": ("the README's job from Parquet", 6),
     "shop": ("Lookup, Assign and Calendar from Parquet", 6),
     "words": ("word count", 4),
+    "csv-rows": ("the README's job from CSV with a lambda, so on whole rows", None),
 }
 JOBS |= {f"{job}-days": (f"{title}, files that follow each other", bar) for job, (title, bar) in list(JOBS.items())[:3]}
 """The title of each job, and how many times the processor time of one loop it may take."""
@@ -67,12 +68,12 @@ def _write_words(folder: Path, rows: int) -> list[float]:
 def _write_tables(folder: Path, job: str, rows: int) -> list[float]:
     import numpy as np
 
-    job, _, in_sequence = job.partition("-")
+    job, _, variant = job.partition("-")
     jobs = shop_jobs if job == "shop" else table_jobs
     text, packed = jobs.write_tables(folder.parent, rows)
     frame = table_jobs.scanned(text if job == "csv" else packed).collect()
     file_of_row = np.random.default_rng(3).integers(FILES, size=rows)  # so each file has all keys
-    if in_sequence:
+    if variant == "days":
         file_of_row.sort()
     for file in range(FILES):
         part = frame.filter(file_of_row == file)
@@ -95,28 +96,47 @@ def graph_of(job: str, folder: Path) -> sw.Graph:
     if job == "words":
         count = sw.Reduce("count", one_more, initial=0, key=itself)
         return sw.Graph(job, Lines("lines", folder) >> sw.FlatMap("words", words) >> count >> sw.Count("out"))
+    if job == "csv-rows":
+        source = CSV("rows", folder, types="guess", time="at", zone="UTC", lag="2min")
+        stats = table_jobs._stats(source, sw.col("temp") > -50, "temp", lambda row: row["sensor"])
+        return sw.Graph(job, stats >> sw.Collect("out"))
     windows = shop_jobs.months_by_names(folder) if job.startswith("shop") else table_jobs.stats_by_names(folder)
     return sw.Graph(job, windows >> sw.Collect("out"))
 
 
-async def _run(folder: Path, job: str, place: str) -> float:
-    """Run a job, check its results, and return the seconds from `start` to the end."""
+def _work_of(server: Any) -> dict[str, float]:
+    """Return the processor time of a PostgreSQL server so far, and its bytes of WAL."""
+    import psutil
+    import psycopg
+
+    with psycopg.connect(server.url) as db:
+        (wal,) = db.execute("SELECT pg_current_wal_insert_lsn() - '0/0'").fetchone()
+    main, used = psutil.Process(server.pid), 0.0
+    for process in (*main.children(), main):
+        with suppress(psutil.NoSuchProcess):  # its time has then gone to its parent
+            used += sum(process.cpu_times()[:4])
+    return {"server": used, "wal": float(wal)}
+
+
+async def _run(folder: Path, job: str, place: str) -> dict[str, float]:
+    """Run a job and check its results. Return the seconds from `start` to the end, and the work of its server."""
     with ExitStack() as stack:
         options: dict[str, Any] = {} if place == "loop" else {"workers": 2}
         if place == "postgres":
             from tests.postgres import Server
 
-            options["store"] = sw.PostgresStore(stack.enter_context(Server()).url)
+            server = stack.enter_context(Server())
+            options["store"] = sw.PostgresStore(server.url)
         graph = graph_of(job, folder)
         began = perf_counter()
         run = graph.start(**options)
         await run.done()
-        seconds = perf_counter() - began
+        found = {"seconds": perf_counter() - began} | (_work_of(server) if place == "postgres" else {})
         out = run["out"]
         got = [out.count] if job == "words" else _sums_of([list(row.values())[3:] for row in out.items])
     right = json.loads(folder.with_name("right.json").read_text())
     assert all(isclose(*pair) for pair in zip(got, right, strict=True)), (got, right)
-    return seconds
+    return found
 
 
 def _cost_of_run(root: Path, job: str, place: str, rows: int) -> dict[str, float]:
@@ -137,7 +157,8 @@ def cost_of(root: Path, job: str, place: str, rows: int = ROWS) -> dict[str, flo
     for size in sizes:
         alone("ordinary_jobs", "write", root, job, place, size)  # a child would inherit this process's peak of memory
     whole, start = (alone("ordinary_jobs", "cost", root, job, place, size) for size in sizes)
-    return whole | {"µs": (whole["used"] - start["used"]) / rows * 1e6, "working": whole["seconds"] - start["seconds"]}
+    by_row = {name: (whole[name] - start[name]) / rows for name in whole.keys() & {"used", "server", "wal"}}
+    return whole | by_row | {"µs": by_row["used"] * 1e6, "working": whole["seconds"] - start["seconds"]}
 
 
 @contextmanager
@@ -170,7 +191,9 @@ def _measure_job(root: Path, job: str, rounds: int) -> Iterator[Result]:
             yield Result(
                 group, f"{where}: time without start-up / one loop", times_one_loop(place, "working"), "x", goal
             )
-    if job.endswith("-days"):
+    yield Result(group, "PostgreSQL's own processor time for a row", of("postgres", "server") * 1e6, "µs")
+    yield Result(group, "its WAL for a row", of("postgres", "wal"), "bytes")
+    if "-" in job:
         return
     with _busy_loops(4):
         busy = cost_of(root, job, "sqlite")["µs"] / of("sqlite", "µs")
@@ -196,7 +219,7 @@ def _main(verb: str, root: str, job: str, place: str, rows: str = str(ROWS)) -> 
         from tests.benchmarks.cluster.peer_bytewax_cluster import count_words
 
         return {"seconds": count_words(folder, *json.loads(folder.with_name("right.json").read_text()))}
-    return {"seconds": asyncio.run(_run(folder, job, place))}
+    return asyncio.run(_run(folder, job, place))
 
 
 if __name__ == "__main__":

@@ -115,7 +115,9 @@ def test_any_window_gives_each_key_the_results_and_late_rows_of_one_loop(seed, b
     folds = [sw.sum("value"), sw.last("value"), sw.max("note"), sw.count_distinct("value"), sw.max_by("value")]
     window = sums(
         {"n": sw.count(), "x": dice.choice(folds)},
-        dice.choice([MINUTE, sw.Tumbling(seconds=7), sw.Sliding(seconds=60, every=20), sw.Sliding(seconds=50, every=20)]),
+        dice.choice(
+            [MINUTE, sw.Tumbling(seconds=7), sw.Sliding(seconds=60, every=20), sw.Sliding(seconds=50, every=20)]
+        ),
         allowed_lateness=dice.choice([0, 0, 25, 200]),
         final=dice.random() < 0.3,
         empty_for=dice.choice([None, 30]),
@@ -188,7 +190,11 @@ def test_times_among_the_fields_keep_their_zone(blocks):
         (table(readings(1)), sums(), {"key", "value"}),
         (table(readings(1)), sums(key=lambda row: row["key"]), "sums may read any field"),
         (table(readings(1)), sums(sw.max_by("value")), "sums keeps or sends whole items"),
-        (table(readings(1)), sums(size=sw.Session(gap=5)), "sums or a later node needs the watermarks between its items"),
+        (
+            table(readings(1)),
+            sums(size=sw.Session(gap=5)),
+            "sums or a later node needs the watermarks between its items",
+        ),
         (sw.Replay("rows", readings(1), time="at"), sums(), "rows sends rows"),
     ],
 )
