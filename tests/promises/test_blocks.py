@@ -26,6 +26,7 @@ def check(run):
     assert sorted(((each.key, each.start), each.value) for each in run["out"].items) == sorted(sums.items())
     assert run["late"].items == [ROWS[150]]
     assert sorted(run["all"].items, key=itemgetter("id")) == ROWS
+    assert sorted(run["texts"].items) == sorted(f"row {n}" for n in range(len(ROWS)))
 
 
 @pytest.mark.parametrize("shards", [2, 3, None])

@@ -31,6 +31,8 @@ def graph(*before_sums):
     rows = last = sw.Replay("rows", pa.Table.from_pylist(ROWS), time="at")
     sums = sw.Window("sums", sw.sum("value"), sw.Tumbling(seconds=100), key="key")
     whole = sw.Deduplicate("whole", "id", float("inf"))
+    names = sw.Map("names", lambda row: f"row {row['id']}")
+    once = sw.Deduplicate("once", str, float("inf"))
     edges = [last >> (last := step) for step in before_sums]
     return sw.Graph(
         "blocks",
@@ -40,6 +42,9 @@ def graph(*before_sums):
         sums.late >> sw.Collect("late"),
         (rows >> whole).capacity(1000),
         whole >> sw.Collect("all"),
+        (rows >> names).capacity(1000),
+        (names >> once).capacity(1000),
+        once >> sw.Collect("texts"),
     )
 
 

@@ -1,7 +1,7 @@
 """Blocks, in which one shard sends items and watermarks to another, and their encoded form in a store.
 
-Each entry of a block is stored as a list, whose length tells its kind. Stores keep blocks across releases, so this form
-must not change:
+Each entry of a block is stored as a list, whose length or second part tells its kind. Stores keep blocks across
+releases, so this form must not change:
 
     Watermark  [time]
     Batch      [items, times]
@@ -10,8 +10,9 @@ must not change:
     Carried    [None, "watermarks", watermarks]
     Batch      [None, "columns", length, fields, times]    of some fields of rows; see `on_columns.py`
     Batch      [None, "table", names, cells, times]        of dicts with the same keys; see `tables.py`
+    Batch      [None, "texts", joined, times]              of texts; see `texts.py`
 
-Earlier releases would ignore the last two. So a block with one of them has a newer format, which they refuse.
+Earlier releases would ignore the last three. So a block with one of them has a newer format, which they refuse.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from streamweave_lab.cluster.exchange.tables import rows_from, stored_table
+from streamweave_lab.cluster.exchange.texts import JoinedTexts
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.on_columns import InColumns
@@ -27,6 +29,8 @@ from streamweave_lab.graph.port import Edge
 from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.state.codec.objects import REMEDY, NotStorableError, path_to
 from streamweave_lab.state.codec.values import Writer
+
+_READERS_OF_ITEMS: dict[str, Any] = {"table": rows_from, "texts": JoinedTexts}
 
 
 class End(NamedTuple):
@@ -126,6 +130,8 @@ def _batch_as_list(items: Any, times: Any) -> list[Any]:
 
         return [None, "columns", *stored_columns(items, times)]
     times = None if times is None else _storable(times)
+    if isinstance(items, JoinedTexts):
+        return [None, "texts", items.joined, times]
     table = stored_table(items)
     return [items, times] if table is None else [None, "table", *table, times]
 
@@ -151,8 +157,8 @@ def _entry_from_list(*parts: Any) -> Entry:
         from streamweave_lab.cluster.exchange.on_columns import columns_from  # it imports NumPy
 
         return columns_from(*parts[2:])
-    if parts[1] == "table":
-        return Batch(rows_from(*parts[2:4]), parts[4])
+    if parts[1] in _READERS_OF_ITEMS:
+        return Batch(_READERS_OF_ITEMS[parts[1]](*parts[2:-1]), parts[-1])
     if parts[1] == "watermarks":
         return Carried(parts[2])
     return Example(parts[2]) if parts[1] == "example" else End(parts[0])

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from itertools import repeat
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
 from streamweave_lab.cluster.exchange.blocks import Carried, Entry
+from streamweave_lab.cluster.exchange.texts import SEPARATOR, JoinedTexts
 from streamweave_lab.graph.batch import Batch, Watermark
 
 
@@ -19,14 +19,16 @@ class Pile(Protocol):
 
 
 class RowPile:
-    """A Pile of Python objects. It has a list for the items, and perhaps one each for their times and watermarks."""
+    """A Pile of Python objects."""
 
-    def __init__(self, list_count: int) -> None:
-        self._lists: list[dict[int, list[Any]]] = [defaultdict(list) for _ in range(list_count)]
+    def __init__(self) -> None:
+        self._items: dict[int, list[Any]] = defaultdict(list)
+        self._times: dict[int, list[float]] = defaultdict(list)
+        self._watermarks: dict[int, list[float]] = defaultdict(list)
 
     def add(self, shards: Sequence[int] | int, lists: Sequence[Sequence[Any]]) -> None:
-        """Add items. `shards` has the receiver of each, or is that of all."""
-        for by_shard, values in zip(self._lists, lists, strict=True):
+        """Add a list of items, and perhaps one each of their times and watermarks. `shards` has their receivers."""
+        for by_shard, values in zip((self._items, self._times, self._watermarks), lists, strict=False):
             if isinstance(shards, int):
                 by_shard[shards] += values
             else:
@@ -34,9 +36,34 @@ class RowPile:
 
     def entries(self) -> Iterator[tuple[int, Entry]]:
         """Yield each receiver that has items, with their entries."""
-        for shard in self._lists[0]:
-            lists = [by_shard[shard] for by_shard in self._lists]
-            yield from zip(repeat(shard), [*map(Carried, lists[2:]), Batch(*lists[:2])])
+        for shard, items in self._items_by_shard().items():
+            if self._watermarks:
+                yield shard, Carried(self._watermarks[shard])
+            yield shard, Batch(items, self._times.get(shard))
+
+    def _items_by_shard(self) -> dict[int, Any]:
+        return self._items
+
+
+class TextPile(RowPile):
+    """A Pile of items that `are_texts`."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._joined: dict[int, list[str]] = defaultdict(list)
+
+    def add(self, shards: Sequence[int] | int, lists: Sequence[Sequence[Any]]) -> None:
+        """Add items, and join them at once."""
+        super().add(shards, lists)
+        for shard, texts in self._items.items():
+            self._joined[shard].append(SEPARATOR.join(texts))
+        self._items.clear()
+
+    def _items_by_shard(self) -> dict[int, Any]:
+        return {shard: JoinedTexts(SEPARATOR.join(parts)) for shard, parts in self._joined.items()}
+
+
+P = TypeVar("P", bound=Pile)
 
 
 class Lane:
@@ -50,11 +77,11 @@ class Lane:
         self._watermark: Watermark | None = None
         """The watermark after the entries, and before the pile. A newer one replaces it while no items follow."""
 
-    def pile(self, kind: Any, form: object) -> Any:
-        """Return the pile for the next items. It is a new `kind(form)`, unless the last items had that form too."""
-        if self._pile is None or form != self._form:
+    def pile(self, kind: type[P], form: object) -> P:
+        """Return the pile for the next items. It is a new one unless the last items had this kind and form too."""
+        if type(self._pile) is not kind or form != self._form:
             self._close()
-            self._pile = kind(form)
+            self._pile = kind()
             self._form = form
         return self._pile
 

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 class ColumnPile:
     """A Pile of columns. They are divided only at the end, because each call of NumPy has a fixed cost."""
 
-    def __init__(self, _form: object) -> None:
+    def __init__(self) -> None:
         self.parts: list[tuple[Extract, Array | None, Array]] = []
         """For each batch: its fields, its event times, and the receiver of each row."""
 

@@ -23,8 +23,9 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.cluster.exchange.blocks import End, Example
 from streamweave_lab.cluster.exchange.flow_control import FlowControl, Route
-from streamweave_lab.cluster.exchange.lane import Lane, RowPile
+from streamweave_lab.cluster.exchange.lane import Lane, RowPile, TextPile
 from streamweave_lab.cluster.exchange.outgoing import Outgoing
+from streamweave_lab.cluster.exchange.texts import are_texts
 from streamweave_lab.graph.batch import Batch, BehindTime, Watermark, plain_times, watermarks_of
 from streamweave_lab.graph.facts import Read
 from streamweave_lab.graph.node import Sink
@@ -209,7 +210,7 @@ class Send(Sink[Any], TakesColumns):
         """Add a list of items, and perhaps one of their times and one of their watermarks."""
         if lists[0]:
             shards = self._receivers[0] if self._shards_of is None else self._shards_of(lists[0])
-            lane.pile(RowPile, len(lists)).add(shards, lists)
+            lane.pile(TextPile if are_texts(lists[0]) else RowPile, len(lists)).add(shards, lists)
 
     def _add_in_order(self, _port: str, batch: Batch) -> None:
         if not batch.times:

@@ -30,6 +30,7 @@ from streamweave_lab.engine.resuming.next_edges import next_edges, node_of, port
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.shards.combined import RECEIVE, SEND
@@ -86,7 +87,7 @@ def lacking_fields(saved: SavedRun, graph: Graph) -> dict[str, str]:
         (each.edge, cast(Any, entry.items).block.names)
         for each in saved.blocks
         for entry in each.block.entries
-        if isinstance(entry, Batch) and not isinstance(entry.items, list)
+        if isinstance(entry, Batch) and isinstance(cast(Any, entry.items), InColumns)
     }
     sentences = {}
     for exchange, fields in sorted(extracts):

@@ -6,6 +6,7 @@ import signal
 from collections import Counter
 from contextlib import closing
 from datetime import UTC, date, datetime, timedelta, timezone
+from http import HTTPMethod
 from math import inf, nan
 from operator import itemgetter
 from random import Random
@@ -254,12 +255,20 @@ def test_whole_rows_come_back_from_a_block_as_they_were(cell):
         assert ascii(decode_entries(encode_entries([Batch(items)]))) == ascii((Batch(items),))
 
 
+@pytest.mark.parametrize("odd", ["", "a\0b", "\ud800", "\N{SNOWMAN}", HTTPMethod.GET, 7], ids=ascii)
+def test_texts_arrive_as_they_were_beside_any_odd_one(odd, blocks):
+    items = [*map(str, range(600)), odd]
+    once = sw.Deduplicate("once", ascii, inf)
+    run = sw.Graph("g", sw.Replay("texts", items) >> once >> sw.Collect("out")).run_to_end(shards=3)
+    assert sorted(map(ascii, run["out"].items)) == sorted(map(ascii, items))
+
+
 def test_a_release_that_knows_no_columns_refuses_them_and_reads_other_blocks(blocks, monkeypatch):
     with_late(table(readings(10)), sums()).run_to_end(shards=2)
     monkeypatch.setattr(codec, "FORMAT", 2)
     with pytest.raises(sw.errors.StateError, match="has format 3"):
         decode_entries(next(block.data for block in blocks if block.items))
-    assert decode_entries(encode_entries([Batch(["word"] * 20)]))[0].items == ["word"] * 20
+    assert decode_entries(encode_entries([Batch([7] * 20)]))[0].items == [7] * 20
 
 
 @pytest.mark.systems
