@@ -63,7 +63,7 @@ MARGIN_SECONDS = 5.0
 _ROUND_SECONDS = 0.5
 _QUICK_ROUND_SECONDS = 0.03
 _LAST_ROUND_SECONDS = 0.1
-"""Between rounds once all sources have ended, so that the end of the run is noticed soon."""
+"""Between rounds near the end of the input, so that the end of the run is noticed soon."""
 _IDLE_ROUND_SECONDS = 1.0
 _STORE_SECONDS = 2.0
 """How long to wait for the store where the run can do without it."""
@@ -344,8 +344,7 @@ class Coordinator:
         self._wake_waiters()
         if not self._is_over():
             # Rounds are quick after new orders, because somebody waits for their effect. Then they slow down.
-            is_ending = all(node.state == "ended" for node in self.status.nodes if node.role == "source")
-            at_work = _LAST_ROUND_SECONDS if is_ending else _ROUND_SECONDS
+            at_work = _LAST_ROUND_SECONDS if _is_near_end(self.status) else _ROUND_SECONDS
             longest = _IDLE_ROUND_SECONDS if self.roster.is_idle() else at_work
             pause = min(longest, _QUICK_ROUND_SECONDS + (self.last_round_at - self._ordered_at) / 6)
             await self.rest(pause)
@@ -505,3 +504,11 @@ class Coordinator:
             store_outage=self.store.outage.why,
         )
         return status.model_copy(update={"progress": self._meter.follow(status)})
+
+
+def _is_near_end(status: Status) -> bool:
+    """Return whether the sources have ended, or are expected to before long."""
+    seconds_left = status.progress.seconds_left if status.progress else None
+    if seconds_left is not None:
+        return seconds_left < _ROUND_SECONDS
+    return all(node.state == "ended" for node in status.nodes if node.role == "source")

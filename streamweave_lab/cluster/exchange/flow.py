@@ -7,7 +7,7 @@ the limit is about as many items as the receivers read in a few seconds. Each `S
 - `Credit` is a lower bound for it from the coordinator, which knows the speed of all nodes.
 - `Passage` counts an item as read only when it has also passed the later edges between shards.
 
-Items travel in numbered blocks, and a sender learns only at its own commits (checkpoints) which blocks have been read.
+Items travel in numbered blocks, and a block counts as read only after a commit (checkpoint) of its receiver.
 """
 
 from __future__ import annotations

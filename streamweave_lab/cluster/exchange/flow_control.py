@@ -1,7 +1,7 @@
 """The flow control of one `Send`: how large its blocks are, and when its sources must wait.
 
 Items are *in flight* until a commit reports that their receivers have read them. While as many are in flight as the
-`Allowance` permits, the edge `is_full`.
+`Allowance` or the `Credit` permits, the edge `is_full`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from streamweave_lab.cluster.exchange.outgoing import NOTHING_SENT, Outgoing
 _FLIGHT_SECONDS = 1.5
 """How many seconds of work for the receivers may be in flight."""
 _FLIGHT_COMMITS = 3
-"""An item counts as read after a commit of its sender, one of its receiver, and another of its sender."""
+"""An item counts as read after a commit of its sender, one of its receiver, and at worst another of its sender."""
 _BLOCKS_IN_FLIGHT = 5
 """Only whole blocks count as read. With a single one, receivers would run out of work before their sender goes on."""
 _SMALL_BLOCK = 64
@@ -38,6 +38,9 @@ _ITEM_OVERHEAD_BYTES = 10
 """Even the smallest item is as much work as so many bytes."""
 _FIRST_WINDOWS = 4
 """If so many windows have passed without a result, their length does not say when the first one comes."""
+_FEW_SENDERS = 4
+_MOST_OF_MANY = 280_000
+"""The most unread items of each sender if there are more senders, because their memory adds up."""
 _MAX_UNPUBLISHED_BLOCKS = 1000
 """The most blocks that may wait for a commit, for each receiver. No other limit counts blocks without items."""
 
@@ -130,8 +133,9 @@ class FlowControl:
         self._allowance.learn(now, self._total_items - in_flight, self._flight_seconds(), is_slow=self._credit.is_slow)
         if not self._credit.window_seconds:  # else the next watermark may lower it
             self._allowance.raise_to_credit(self._credit.items)
+        most = MOST_IN_FLIGHT if self._credit.senders <= _FEW_SENDERS else _MOST_OF_MANY
         is_too_much = (
-            self._unread() >= max(MOST_IN_FLIGHT, self._route.capacity or 0)
+            self._unread() >= max(most, self._route.capacity or 0)
             or outgoing.unpublished(self._edge) >= _MAX_UNPUBLISHED_BLOCKS
         )
         self._set_full(in_flight >= self._allowed() or is_too_much)
@@ -177,7 +181,7 @@ class FlowControl:
         return unread if self._passage is None else max(unread, self._total_items - self._count_passed(self._passage))
 
     def _count_passed(self, passage: Passage) -> int:
-        """Return how many items have passed all edges between shards, as of the last commit."""
+        """Return how many items have passed all edges between shards, as of the last readings."""
         # A commit replaces the readings before it drops its blocks, so in this order no block is missed.
         unpublished = self._outgoing.first_unpublished(self._edge)
         readings = self._outgoing.readings

@@ -22,7 +22,7 @@ from streamweave_lab.cluster.exchange.flow import Credit
 
 @dataclass(frozen=True)
 class Reading:
-    """How far the receivers of an edge have come with what one shard has sent, as of its last commit."""
+    """How far the receivers of an edge have come with what one shard has sent, as of its last commit or later."""
 
     unread: int = 0
     """Items that wait for the receivers that have not stopped."""
@@ -58,7 +58,7 @@ class Outgoing:
         self.run = run
         """The number of the present run of the graph."""
         self.readings: dict[str, Reading] = {}
-        """By edge. Replace it as a whole at each commit, before `drop`."""
+        """By edge. Replace it as a whole at each commit, before `drop`. The Pacer also does so between commits."""
         self.later_edges: set[str] = set()
         """The edges between shards after one without a fixed capacity. Their `readings` list all senders' blocks."""
         self.credits: Callable[[], Mapping[str, Credit]] = dict

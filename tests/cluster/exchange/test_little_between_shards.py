@@ -10,16 +10,20 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cluster.coordinator.flow_limits import credits_by_edge
+from streamweave_lab.cluster.exchange import Outgoing, Route, Send
 from streamweave_lab.cluster.exchange.flow import Allowance, Credit, Passage
+from streamweave_lab.cluster.exchange.flow_control import FlowControl
+from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.commit import Unread, readings_from
 from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
+from streamweave_lab.graph.batch import Batch
 from streamweave_lab.testing.loop import run_virtual
 from tests.bulk_sinks import Blocking
 from tests.planted import spend
 
 
-async def slowly(n: int) -> int:
+async def slowly(n: Any) -> Any:
     await asyncio.sleep(0.2)
     return n
 
@@ -59,6 +63,86 @@ def test_a_drain_behind_a_step_of_five_items_a_second_takes_at_most_two_seconds(
     arrived, drain = drained_after(seconds, sw.Graph("slow", path))
     assert drain <= 2
     assert seconds < 30 or arrived >= 0.8 * 5 * seconds
+
+
+def slow_behind_windows(seconds: int, items: int = 10**12) -> sw.Graph:
+    windows = sw.Window("a", sw.count(), sw.Tumbling(seconds=seconds), key=lambda n: n % 4)
+    slow = sw.MapAsync("slow", slowly, concurrency=1)
+    return sw.Graph("windows", sw.Replay("n", range(items), time=float) >> windows >> slow >> sw.Count("end"))
+
+
+def taken_after(seconds: float, graph: sw.Graph, slowdown: float = 1.0) -> tuple[int, float]:
+    """Return how many items the node "a" had taken after `seconds`, and how long a drain then took."""
+
+    async def main() -> tuple[int, float]:
+        shards = VirtualShards(plan_spread(graph, 8), adapts=True)
+        running = asyncio.create_task(shards.run())
+        await asyncio.sleep(0)
+        for run in shards.runs.values():
+            run.core.admission.slowdown = slowdown
+        await asyncio.sleep(seconds)
+        taken = ShardedRun(shards.plan, shards.runs).status().node("a").items_in["in"]
+        reports = await asyncio.gather(*(run.drain() for run in shards.runs.values()))
+        await running
+        return taken, max(report.seconds for report in reports)
+
+    return run_virtual(main())
+
+
+@pytest.mark.parametrize("seconds", [1, 1.5, 2, 4])
+@pytest.mark.parametrize("window", [20, 300, 10_000])
+def test_the_first_results_of_windows_do_not_flood_a_slow_step(window: int, seconds: float) -> None:
+    assert taken_after(seconds, slow_behind_windows(window))[1] <= 2
+
+
+def test_a_window_that_stays_open_before_a_slow_step_holds_nothing_back() -> None:
+    assert taken_after(2, slow_behind_windows(10**9, items=150_000))[0] == 150_000
+
+
+def without_functions() -> sw.Graph:
+    rows = sw.Replay("n", [{"key": n % 97} for n in range(30_000)])
+    return sw.Graph("cheap", rows >> sw.Reduce("a", sw.count(), key="key") >> sw.Count("end"))
+
+
+def with_functions() -> sw.Graph:
+    return sw.Graph("own", WAYS["spread evenly"](sw.Replay("n", range(30_000))) >> sw.Count("end"))
+
+
+def cost_more(monkeypatch: pytest.MonkeyPatch, kind: type, method: str, seconds: float) -> None:
+    plain = getattr(kind, method)
+    monkeypatch.setattr(kind, method, lambda *arguments: spend(seconds) or plain(*arguments))
+
+
+def test_nodes_without_functions_of_the_users_get_many_items_before_they_are_measured() -> None:
+    assert taken_after(0.6, without_functions())[0] == 30_000
+    assert taken_after(0.6, with_functions())[0] < 30_000
+
+
+def test_the_time_of_slow_commits_is_not_taken_for_that_of_the_items(monkeypatch: pytest.MonkeyPatch) -> None:
+    cost_more(monkeypatch, MemoryLog, "commit", 0.4)  # so a round of all shards takes over 3 s
+    assert taken_after(30, with_functions())[0] == 30_000
+
+
+@pytest.mark.parametrize(("graph", "seconds"), [(without_functions, 5), (with_functions, 20)])
+def test_the_fixed_time_of_turns_is_not_taken_for_that_of_the_items(
+    monkeypatch: pytest.MonkeyPatch, graph: Callable[[], sw.Graph], seconds: float
+) -> None:
+    cost_more(monkeypatch, sw.Reduce, "on_batch", 0.02)
+    cost_more(monkeypatch, Send, "on_batch", 0.02)
+    assert taken_after(seconds, graph(), slowdown=20)[0] == 30_000
+
+
+@pytest.mark.parametrize(("letters", "is_full"), [(10, False), (10_000, True)])
+def test_a_credit_counts_for_fewer_items_if_they_are_large(letters: int, is_full: bool) -> None:
+    outgoing = Outgoing()
+    outgoing.credits = lambda: {"edge": Credit(1_000_000)}
+    outgoing.seal("edge", 1, {0: [Batch([str(n) * letters for n in range(10)])]})
+    outgoing.up_to("edge", 1)
+    outgoing.drop("edge", 1)
+    flow = FlowControl("edge", outgoing, Route(0, senders=1, capacity=None), receivers=1, now=lambda: 0.0)
+    flow.add(5000 if is_full else 200_000)
+    flow.update()
+    assert flow.is_full == is_full
 
 
 class Counting(sw.SplitReader):

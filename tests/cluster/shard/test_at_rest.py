@@ -19,7 +19,7 @@ from streamweave_lab.cluster.coordinator.roster import KnownShard, Roster
 from streamweave_lab.cluster.exchange import block_reader
 from streamweave_lab.cluster.messages import Job, Orders, pack_job
 from streamweave_lab.cluster.plan.spread import plan_spread
-from streamweave_lab.cluster.shard.pacing import changes, idle, pacer
+from streamweave_lab.cluster.shard.pacing import changes, contention, idle, pacer
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.cluster.worker import _HostedJob
 from streamweave_lab.connectors import ParquetFile
@@ -246,6 +246,56 @@ def test_items_leave_early_unless_the_time_between_commits_was_given(
                 assert worker.commits() == before
 
     asyncio.run(main())
+
+
+def test_a_receiver_reports_many_items_early_so_that_their_sender_goes_on(
+    sqlite: sw.SqliteStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pacer, "COMMIT_SECONDS", 600)
+    monkeypatch.setattr(pacer, "_MANY_ITEMS", 1)
+    monkeypatch.setattr(pacer, "_MANY_SECONDS", 0.01)
+    monkeypatch.setattr(pacer, "_CHEAP_SECONDS", 600)
+
+    async def main() -> None:
+        async with working(counting(), sqlite, every=None) as worker:
+            INBOX.extend(range(40))  # more than may be on their way at first
+            await until(lambda: worker.arrived() == 40)
+
+    asyncio.run(main())
+
+
+def test_a_worker_that_waits_for_processors_gives_its_nodes_longer_turns(
+    sqlite: sw.SqliteStore, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr(contention, "_STATISTICS", statistics := tmp_path / "schedstat")
+
+    async def main() -> None:
+        async with working(counting(), sqlite) as worker:
+            admission = worker.host.shards[1].run.core.admission
+            assert admission.slowdown == 1  # the file is missing, as without Linux
+            statistics.write_text(f"{10**9} {9 * 10**9} 5\n")
+            await until(lambda: admission.slowdown == 9)
+            statistics.write_text(f"{2 * 10**9} {9 * 10**9} 6\n")
+            await until(lambda: admission.slowdown == 1)
+
+    asyncio.run(main())
+
+
+def test_blocks_get_the_quick_compression_at_a_start_when_nobody_uses_their_table(postgres: str) -> None:
+    log = ShardLog(sw.PostgresStore(postgres), "rest")
+    log.next_run()
+    query = (
+        "SELECT attcompression FROM pg_attribute WHERE attrelid = 'streamweave_blocks'::regclass AND attname = 'data'"
+    )
+    with psycopg.connect(postgres, autocommit=True) as db:
+        db.execute("ALTER TABLE streamweave_blocks ALTER data SET COMPRESSION default")
+        with db.transaction():
+            db.execute("SELECT FROM streamweave_blocks")
+            log.next_run()
+        assert db.execute(query).fetchone() == ("",)
+        log.next_run()
+        assert db.execute(query).fetchone() == ("l",)
+    log.store.close()
 
 
 def test_the_run_is_not_ready_while_blocks_cannot_be_read_and_recovers(

@@ -151,6 +151,7 @@ class _CommitLoop:
                 self._wakeup.clear()
                 self._pacer.adapt_to_machine()
                 seconds = await self._commit_if_due()
+                self._pass_on_readings()  # not sooner, because a Send that is woken makes the worker seem busy
                 self._publish_progress_if_due()
                 await self._sleep(min(seconds, _EARLY_SECONDS) if self._outgoing.is_full else seconds)
         finally:
@@ -173,7 +174,6 @@ class _CommitLoop:
         if state not in (State.RUNNING, State.DRAINING):
             self._end_idle()
             return self._interval
-        self._pass_on_readings()
         is_urgent = state is State.DRAINING
         if self._outgoing.is_full:  # a busy worker gains nothing by commits without items
             is_urgent |= self._outgoing.has_items or not self._pacer.is_busy
