@@ -33,8 +33,9 @@ _GROWTH_IF_MEASURED = 1000
 """A speed that was measured on few items is uncertain. So a node gets at most this many per finished item."""
 _GROWTH_IF_UNREACHED = 30
 """The same factor, if a later node has got no item yet and may be very slow."""
-_SKEW = 2
-"""While all shards have work, their loads do not show that one of them may get so many times its share."""
+_YOUNG_SKEW = 2.0
+_SKEW = 1.2
+"""One shard may get so many times its share of the items without the loads showing it: at first, and later."""
 _BUSY_LOAD = 0.8
 """If the loads (busy shares of time) of the nodes after an edge add up to this, those nodes set the pace."""
 _YOUNG_SECONDS = 5.0
@@ -64,7 +65,8 @@ def credits_by_edge(plan: SpreadPlan, status: Status) -> dict[str, Credit]:
         may_be_busy = is_young or loads[receiver] >= _BUSY_LOAD
         # Whether the nodes after the edge set the pace, so that more items in flight would only wait.
         is_slow = may_be_busy and item_limits[receiver] < _QUICK_CREDIT
-        limit = item_limits[receiver] / _SKEW if is_slow else item_limits[receiver]
+        skew = _YOUNG_SKEW if is_young else _SKEW
+        limit = item_limits[receiver] / skew if is_slow else item_limits[receiver]
         total = int(min(max(limit, FEWEST_ITEMS), _MAX_CREDIT))
         credit = Credit(total // sender_counts[sender], is_slow, sender_counts[sender])
         rule = late_rule_of(plan.graph[receiver])  # a node with windows of event time has one

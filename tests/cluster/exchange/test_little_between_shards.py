@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from random import Random
 from typing import Any
 
 import pytest
@@ -109,8 +110,9 @@ def with_functions() -> sw.Graph:
 
 
 def cost_more(monkeypatch: pytest.MonkeyPatch, kind: type, method: str, seconds: float) -> None:
-    plain = getattr(kind, method)
-    monkeypatch.setattr(kind, method, lambda *arguments: spend(seconds) or plain(*arguments))
+    """Let each call take `seconds` longer on average, as erratically as on a busy machine."""
+    plain, dice = getattr(kind, method), Random(1)
+    monkeypatch.setattr(kind, method, lambda *arguments: spend(dice.choice([0, 0, 3 * seconds])) or plain(*arguments))
 
 
 def test_nodes_without_functions_of_the_users_get_many_items_before_they_are_measured() -> None:
@@ -120,10 +122,11 @@ def test_nodes_without_functions_of_the_users_get_many_items_before_they_are_mea
 
 def test_the_time_of_slow_commits_is_not_taken_for_that_of_the_items(monkeypatch: pytest.MonkeyPatch) -> None:
     cost_more(monkeypatch, MemoryLog, "commit", 0.4)  # so a round of all shards takes over 3 s
-    assert taken_after(30, with_functions())[0] == 30_000
+    assert taken_after(3, without_functions())[0] == 30_000
+    assert taken_after(10, with_functions())[0] == 30_000
 
 
-@pytest.mark.parametrize(("graph", "seconds"), [(without_functions, 5), (with_functions, 20)])
+@pytest.mark.parametrize(("graph", "seconds"), [(without_functions, 3), (with_functions, 10)])
 def test_the_fixed_time_of_turns_is_not_taken_for_that_of_the_items(
     monkeypatch: pytest.MonkeyPatch, graph: Callable[[], sw.Graph], seconds: float
 ) -> None:
