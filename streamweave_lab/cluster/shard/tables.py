@@ -55,13 +55,15 @@ _SCHEMA = (
         name TEXT PRIMARY KEY, graph TEXT NOT NULL, shard BIGINT NOT NULL, epoch BIGINT NOT NULL,
         commits BIGINT NOT NULL, progress TEXT NOT NULL, allowances TEXT NOT NULL, UNIQUE (graph, shard, epoch))""",
 )
-# PostgreSQL's default compression costs more than all else that it does with a block. lz4 came with version 14.
-_COMPRESS_QUICKLY = """DO $$ BEGIN
-    IF EXISTS (SELECT FROM pg_attribute AS field WHERE attrelid = 'streamweave_blocks'::regclass
-        AND attname = 'data' AND to_jsonb(field) ->> 'attcompression' = '') THEN
-        LOCK streamweave_blocks NOWAIT;
-        EXECUTE 'ALTER TABLE streamweave_blocks ALTER data SET COMPRESSION lz4';
-    END IF;
+# PostgreSQL's default compression is slow for the bytes that each commit writes. lz4 came with version 14.
+_COMPRESS_QUICKLY = """DO $$ DECLARE slow record; BEGIN
+    FOR slow IN SELECT attrelid::regclass AS owner, attname FROM pg_attribute AS field
+        WHERE attrelid IN (to_regclass('streamweave_blocks'), to_regclass('streamweave_checkpoints'),
+            to_regclass('streamweave_states'), to_regclass('streamweave_pieces'))
+        AND atttypid = 'bytea'::regtype AND to_jsonb(field) ->> 'attcompression' = ''
+    LOOP
+        EXECUTE format('LOCK %s NOWAIT; ALTER TABLE %1$s ALTER %2$I SET COMPRESSION lz4', slow.owner, slow.attname);
+    END LOOP;
     EXCEPTION WHEN lock_not_available OR insufficient_privilege OR feature_not_supported THEN NULL;
     END $$"""
 _KEPT_COPIES = 100

@@ -175,8 +175,8 @@ class _CommitLoop:
             self._end_idle()
             return self._interval
         is_urgent = state is State.DRAINING
-        if self._outgoing.is_full:  # a busy worker gains nothing by commits without items
-            is_urgent |= self._outgoing.has_items or not self._pacer.is_busy
+        if self._outgoing.is_full:  # without items, a commit only tells the senders what this shard has read
+            is_urgent |= self._outgoing.has_items or not (self._pacer.is_busy or self._has_taken_many())
         interval = self._interval / _URGENT_SPEEDUP if is_urgent else self._interval
         # The first items after an idle period need not wait, if the last commit is an interval ago.
         has_left_idle = self._idle_period is not None and self._outgoing.has_items
@@ -220,12 +220,15 @@ class _CommitLoop:
     def _earliest_early_commit(self) -> float:
         """Return from when the shard may commit early; infinity if no other shard would gain by that."""
         pacer = self._pacer
-        has_many = self._count_taken() >= self._taken_at_commit + _MANY_ITEMS
+        has_many = self._has_taken_many()
         is_awaited = self._outgoing.has_items or (has_many and self._blocks.arrived > 0)
         if not (pacer.commits_early and is_awaited) or median(self._processor_seconds) > _CHEAP_SECONDS:
             return inf
         pause = max(_MANY_SECONDS if has_many else _EARLY_SECONDS, 2 * self._last_commit_seconds)
         return max(self._committed_at + pause, pacer.next_early_at)
+
+    def _has_taken_many(self) -> bool:
+        return self._count_taken() >= self._taken_at_commit + _MANY_ITEMS
 
     def _count_taken(self) -> int:
         """Return how many items have come from other shards, or were given to the Sends."""
