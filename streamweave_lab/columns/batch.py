@@ -31,6 +31,9 @@ class Block:
     `names` are all fields of the rows, if they are known without making a row.
     """
 
+    with_one_zone: Collection[str] = ()
+    """The fields whose datetimes are known to have the same zone in all rows. In a text file, each has its own."""
+
     def __init__(
         self,
         length: int,

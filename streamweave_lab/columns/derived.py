@@ -51,6 +51,7 @@ class DerivedBlock(Block):
             rows=partial(_output_rows, parent, convert_rows),
             names=tuple(names),
         )
+        self.with_one_zone = parent.block.with_one_zone - column_factories.keys()
         self._parent = parent
         self._column_factories = column_factories
         self._vector_cache: dict[str, Vector] = {}

@@ -6,45 +6,59 @@ It is a `Block`, so nodes on columns take it like any other. Its rows are dicts 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import partial
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import numpy as np
 
-from streamweave_lab.columns.batch import Block
+from streamweave_lab.columns.batch import Block, Columns
 from streamweave_lab.columns.vector import Array, Vector, distinct_of
+from streamweave_lab.graph.on_columns import NeedsRows
+
+_TIMES = ("instant", "local time")
 
 
 class Extract(Block):
-    """A table of `vectors`. They must not have times, whose zones a Vector lacks."""
+    """A table of `vectors`. For each field of datetimes, `examples` has one of them, which shows their zone."""
 
-    def __init__(self, length: int, vectors: Mapping[str, Vector]) -> None:
+    def __init__(self, length: int, vectors: Mapping[str, Vector], examples: Mapping[str, datetime]) -> None:
+        self._examples = examples
         self.vectors = {name: _without_spare_labels(vector) for name, vector in vectors.items()}
-        super().__init__(length, lambda _: None, partial(_rows, self.vectors), tuple(vectors))
+        super().__init__(length, lambda _: None, partial(_rows, self.vectors, examples), tuple(vectors))
         self._vector_or_reason.update(self.vectors)
+
+    @classmethod
+    def of(cls, columns: Columns, names: Sequence[str]) -> Extract:
+        """Return some fields of a batch. Raises: NeedsRows if their values would not stay exactly as they are."""
+        vectors = {name: columns.vector(name) for name in names}
+        examples = {name: _example(columns, name, each) for name, each in vectors.items() if each.kind in _TIMES}
+        return cls(len(columns), vectors, examples)
 
     @classmethod
     def joined(cls, parts: Sequence[Extract]) -> Extract:
         """Return the rows of all parts, which must have the same `kinds`."""
         vectors = {name: _joined([part.vectors[name] for part in parts]) for name in parts[0].vectors}
-        return cls(sum(part.length for part in parts), vectors)
+        return cls(sum(part.length for part in parts), vectors, parts[0]._examples)
 
     @property
     def kinds(self) -> list[object]:
-        """The type of each field's values."""
-        return [type(each.labels[0]) if each.labels else each.kind for each in self.vectors.values()]
+        """The type of each field's values, and the zones."""
+        zones = [each.tzinfo for each in self._examples.values()]
+        return [*(type(each.labels[0]) if each.labels else each.kind for each in self.vectors.values()), *zones]
 
     def at(self, rows: Array) -> Extract:
         """Return a copy of some rows."""
-        return Extract(len(rows), {name: vector.at(rows) for name, vector in self.vectors.items()})
+        return Extract(len(rows), {name: vector.at(rows) for name, vector in self.vectors.items()}, self._examples)
 
     def stored(self) -> dict[str, list[Any]]:
-        """Return each field as plain data: its kind, its values, the bits of missing ones, and its labels."""
+        """Return each field as plain data: kind, values, the bits of missing ones, and labels or example."""
         stored = {}
         for name, vector in self.vectors.items():
             kind, values, missing, labels, _ = _without_spare_labels(vector, tolerated=0)
             bits = np.packbits(missing).tobytes() if missing is not None and missing.any() else None
-            stored[name] = [kind, stored_array(values), bits, labels]
+            stored[name] = [kind, stored_array(values), bits, self._examples.get(name, labels)]
         return stored
 
     @classmethod
@@ -53,8 +67,8 @@ class Extract(Block):
         vectors = {}
         for name, (kind, values, bits, labels) in stored.items():
             missing = bits and np.unpackbits(np.frombuffer(bits, np.uint8), count=length).view(bool)
-            vectors[name] = Vector(kind, array_from(values, length), missing, labels)
-        return cls(length, vectors)
+            vectors[name] = Vector(kind, array_from(values, length), missing, None if kind in _TIMES else labels)
+        return cls(length, vectors, {name: example for name, (kind, *_, example) in stored.items() if kind in _TIMES})
 
 
 def stored_array(values: Array) -> list[Any]:
@@ -71,11 +85,30 @@ def array_from(stored: list[Any], length: int) -> Array:
     return values.astype(np.int64) if values.dtype.kind == "u" else values
 
 
-def _rows(vectors: Mapping[str, Vector], indexes: Sequence[int]) -> list[Any]:
+def _example(columns: Columns, name: str, vector: Vector) -> datetime:
+    """Return one datetime of a field. Raises: NeedsRows unless the others can be made from it and the vector."""
+    if not vector.is_cut and (vector.kind == "local time" or name in columns.block.with_one_zone):
+        row = columns[0 if vector.missing is None else int(vector.missing.argmin())]
+        value = row[name] if type(row) is dict else None
+        if type(value) is datetime and type(value.tzinfo) in (type(None), timezone, ZoneInfo):
+            return value
+    raise NeedsRows(f"the times in {name!r} keep their zones and digits only in whole rows")
+
+
+def _datetimes(microseconds: list[int | None], zone: tzinfo | None) -> list[datetime | None]:
+    epoch = datetime(1970, 1, 1, tzinfo=zone and UTC)
+    moments = [None if each is None else epoch + timedelta(microseconds=each) for each in microseconds]
+    return moments if zone is None else [each and each.astimezone(zone) for each in moments]
+
+
+def _rows(vectors: Mapping[str, Vector], examples: Mapping[str, datetime], indexes: Sequence[int]) -> list[Any]:
     rows: list[dict[str, Any]] = [{} for _ in indexes]
     places = slice(indexes.start, indexes.stop) if isinstance(indexes, range) else np.asarray(indexes)
     for name, vector in vectors.items():
-        for row, value in zip(rows, vector.at(places).tolist(), strict=True):
+        values = vector.at(places).tolist()
+        if name in examples:
+            values = _datetimes(values, examples[name].tzinfo)
+        for row, value in zip(rows, values, strict=True):
             row[name] = value
     return rows
 

@@ -28,6 +28,7 @@ class JoinedBlock(Block):
         names = parts[0].block.names
         have_same_names = all(part.block.names == names for part in parts)
         super().__init__(sum(map(len, parts)), reader.column, reader.rows, names if have_same_names else None)
+        self.with_one_zone = parts[0].block.with_one_zone  # columns with different zones cannot be joined
         # `seconds` are the event times of a block's rows. Keep them if all parts have calculated theirs.
         known_times = [part.block.seconds[part.places] for part in parts if part.block.seconds is not None]
         if len(known_times) == len(parts):

@@ -27,9 +27,9 @@ ROWS = [
 """The row 150 is late."""
 
 
-def graph(*before_sums):
+def graph(*before_sums, summed="value"):
     rows = last = sw.Replay("rows", pa.Table.from_pylist(ROWS), time="at")
-    sums = sw.Window("sums", sw.sum("value"), sw.Tumbling(seconds=100), key="key")
+    sums = sw.Window("sums", sw.sum(summed), sw.Tumbling(seconds=100), key="key")
     whole = sw.Deduplicate("whole", "id", float("inf"))
     names = sw.Map("names", lambda row: f"row {row['id']}")
     once = sw.Deduplicate("once", str, float("inf"))

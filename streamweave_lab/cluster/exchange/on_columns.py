@@ -5,7 +5,7 @@ A row that the receiver may find late or refuse must stay whole, so it does not 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -20,6 +20,7 @@ from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Read
 from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.graph.fields.settings import bound, defaults_of, values_in
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.on_columns.placing import intervals
@@ -47,21 +48,18 @@ class ColumnPile:
                 yield shard, _batch(whole.at(rows), None if seconds is None else seconds.take(rows))
 
 
-def extract_of(columns: Columns, reads: Iterable[Read]) -> Extract:
+def extract_of(columns: Columns, reads: Sequence[Read], config: Any) -> Extract:
     """Return the fields that a node reads. Raises: NeedsRows if they cannot travel, or if it may refuse a row."""
-    vectors = {}
     for read in reads:
-        for name in read.fields or ():
-            if name not in vectors:
-                vectors[name] = columns.vector(name)
-            if vectors[name].kind in ("instant", "local time"):
-                raise NeedsRows(f"{name!r} has times, which travel between shards only in rows")
-        if (expression := expression_of(read.reader)) is not None and not expression._settings:
-            parts = expression.operands if expression.symbol == "tuple" else (expression,)
-            for part in parts:
-                if values_of(part, columns).kind == "label" and read.use & Use.CALCULATED:
-                    raise NeedsRows(f"{part} has values that are not numbers")
-    return Extract(len(columns), vectors)
+        if (expression := expression_of(read.reader)) is None:
+            continue
+        if settings := expression._settings:
+            expression = bound(expression, defaults_of(settings) if config is None else values_in(config, settings))
+        parts = expression.operands if expression.symbol == "tuple" else (expression,)
+        for part in parts:
+            if values_of(part, columns).kind not in ("bool", "int", "float") and read.use & Use.CALCULATED:
+                raise NeedsRows(f"{part} has values that are not numbers")
+    return Extract.of(columns, sorted({name for read in reads for name in read.fields or ()}))
 
 
 def shards_of_rows(columns: Columns, keys: SampledKeys | None, only_receiver: int) -> Array:

@@ -140,7 +140,7 @@ class Send(Sink[Any], TakesColumns):
                 overdue = Batch(columns.at(rows).tolist(), times.at(rows).tolist())
                 columns, times = columns.at(others), times.at(others)
         if len(columns):
-            extract = on_columns.extract_of(columns, self.reads)
+            extract = on_columns.extract_of(columns, self.reads, self._outbox.config)
             shards = on_columns.shards_of_rows(columns, self._shards_of, self._receivers[0])
             lane = self._lane if self._windows is None else self._fast_lane
             pile = lane.pile(on_columns.ColumnPile, (extract.kinds, times and times.seconds.dtype.kind))

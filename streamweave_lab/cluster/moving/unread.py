@@ -22,7 +22,7 @@ from streamweave_lab.cluster.exchange.blocks import Block, carried_by
 from streamweave_lab.cluster.moving.marks import edge_of_channel
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.saved import SavedRun
-from streamweave_lab.cluster.plan.columns_between import fields_read
+from streamweave_lab.cluster.moving.some_fields import edges_for
 from streamweave_lab.cluster.plan.keys import ShardFinder
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.unread import OWN_INPUT, UNREAD, from_entry
@@ -55,6 +55,8 @@ class _Item(NamedTuple):
     """The last watermark before it."""
     sender: int
     """The shard that it came from."""
+    is_whole: bool
+    """False for a row that has travelled as columns of some of its fields."""
 
 
 class _ReadPosition(NamedTuple):
@@ -79,31 +81,25 @@ def dropped_items(saved: SavedRun, graph: Graph) -> dict[str, int]:
     return {edge: count for edge, count in counts.items() if count}
 
 
-def lacking_fields(saved: SavedRun, graph: Graph) -> dict[str, str]:
-    """Return a sentence for each node of `graph` that needs more fields than unread rows for it have."""
+def lacking_fields(saved: SavedRun, graph: Graph) -> Iterator[tuple[str, str, bool]]:
+    """Yield where it matters that unread rows have only some fields: a node, a sentence, and whether it needs more."""
     old_edges = _saved_edges(saved)
-    edge_by_exchange = {_exchange_name(edge): edge for edge in old_edges}
-    extracts = {
-        (each.edge, cast(Any, entry.items).block.names)
-        for each in saved.blocks
-        for entry in each.block.entries
-        if isinstance(entry, Batch) and isinstance(cast(Any, entry.items), InColumns)
-    }
-    sentences = {}
-    for exchange, fields in sorted(extracts):
-        old = edge_by_exchange[exchange]
-        for edge in next_edges(old, old_edges, graph):
-            node = edge.target.node.name
-            needed = fields_read(graph[node])
-            if isinstance(needed, str) or not needed.issubset(fields):
-                why = needed if isinstance(needed, str) else f"{node} reads {sorted(needed.difference(fields))}"
-                sentences[node] = f"rows wait between shards on {old} with only the fields {sorted(fields)}, but {why}"
-    return sentences
+    for old, fields in _fields_by_edge(saved, old_edges).items():
+        node = node_of(ports_of(old)[1])
+        rows = f"rows wait between shards on {old} with only the fields {sorted(fields)}"
+        edges = edges_for(fields, old, old_edges, graph)
+        if edges is None:
+            yield node, f"{rows}, and the graph now needs more", True
+        elif edges != next_edges(old, old_edges, graph):
+            yield node, f"{rows}, so they go straight to {node}, like those that it has taken already", False
+        elif any(repr(edge.source) == f"{node}.error" for edge in graph.edges):
+            yield node, f"{rows}; if {node} refuses one of those, its failure lacks the others", False
 
 
 def reroute_unread(saved: SavedRun, next_run: NextRun, kept_edges: Collection[str]) -> UnreadByNode:
     """Return where the unread items of all edges but the kept ones go. Raises: UnsettledError."""
     old_edges = _saved_edges(saved)
+    fields = _fields_by_edge(saved, old_edges)
     items_by_place: dict[tuple[str, int, str], list[_Item]] = {}  # by node, shard and channel
     # By channel: the items that the next run sends may be as early as this, so no watermark may go further.
     watermark_limits: dict[str, float] = {}
@@ -117,14 +113,21 @@ def reroute_unread(saved: SavedRun, next_run: NextRun, kept_edges: Collection[st
         senders = saved.snapshots_of(node_of(source))
         if not senders:  # the node was removed, but its hidden sending node knows its last watermark too
             senders = saved.snapshots_of(_exchange_name(old) + SEND)
-        for edge in next_edges(old, old_edges, next_run.graph):
+        usual = next_edges(old, old_edges, next_run.graph)
+        ways = [(edge, items) for edge in usual]
+        straight = old in fields and edges_for(fields[old], old, old_edges, next_run.graph)
+        if straight and straight != usual:
+            ways = [(edge, [item for item in items if item.is_whole]) for edge in usual]
+            # They are on time, and their watermarks must not overtake the whole rows.
+            ways.append((straight[0], [item._replace(watermark=-inf) for item in items if not item.is_whole]))
+        for edge, its_items in ways:
             channel = next_run.channel(edge)
             watermark_limits[channel] = min(
                 watermark_limits.get(channel, inf),
                 _earliest_watermark(senders),
                 _first_watermark_of(edge.source.node.name, saved, next_run),
             )
-            for shard, item in zip(_next_shards(items, edge, saved, next_run), items, strict=True):
+            for shard, item in zip(_next_shards(its_items, edge, saved, next_run), its_items, strict=True):
                 items_by_place.setdefault((edge.target.node.name, shard, channel), []).append(item)
     unread: UnreadByNode = {}
     for (node, shard, channel), items in items_by_place.items():
@@ -148,6 +151,18 @@ def _saved_edges(saved: SavedRun) -> list[str]:
             channels = [*snapshot.marks["inputs"], *snapshot.marks.get(UNREAD, ())]
             edges += map(edge_of_channel, channels)
     return list(dict.fromkeys(edges))
+
+
+def _fields_by_edge(saved: SavedRun, edges: list[str]) -> dict[str, set[str]]:
+    """Return the fields that all rows have, for the edges with blocks of columns."""
+    edge_by_exchange = {_exchange_name(edge): edge for edge in edges}
+    fields: dict[str, set[str]] = {}
+    for unread in saved.blocks:
+        for entry in unread.block.entries:
+            if isinstance(rows := getattr(entry, "items", None), InColumns):
+                names = cast(Any, rows).block.names
+                fields.setdefault(edge_by_exchange[unread.edge], set(names)).intersection_update(names)
+    return fields
 
 
 def _exchange_name(edge: str) -> str:
@@ -202,7 +217,7 @@ def _items_of_blocks(blocks: list[Block], position: _ReadPosition, watermark: fl
 
 def _items_of_batch(batch: Batch, watermarks: Iterable[float], sender: int) -> Iterator[_Item]:
     times = batch.times or repeat(None)
-    return map(_Item, batch.items, times, watermarks, repeat(sender))
+    return map(_Item, batch.items, times, watermarks, repeat(sender), repeat(type(batch.items) is list))
 
 
 # --- Giving them to their next node ---

@@ -45,16 +45,6 @@ def fields_sent(plan: SpreadPlan, exchange: EdgePlan) -> frozenset[str] | str:
     return fields if has_columns else f"{exchange.edge.source.node.name} sends rows"
 
 
-def fields_read(node: Node) -> frozenset[str] | str:
-    """Return the fields of its items on which alone a node's results depend, or a clause that says why all matter."""
-    facts = facts_of(node)
-    if facts.functions:
-        return f"{node.name} may read any field"
-    if facts.sends != "values":
-        return f"{node.name} keeps or sends whole items"
-    return frozenset(name for read in facts.reads for name in read.fields or ())
-
-
 def carries_watermarks(plan: SpreadPlan, exchange: EdgePlan) -> bool:
     """Return whether each item travels with the watermark before it, as timers need it."""
     # Such an item waits until all senders have reached that watermark, which is certain only if they send the same.
@@ -81,9 +71,11 @@ def waits_until_end_of(plan: SpreadPlan, exchange: EdgePlan) -> Tumbling | Slidi
 def _fields_wanted(plan: SpreadPlan, exchange: EdgePlan) -> frozenset[str] | str:
     """Return what `fields_sent` does, if the sender has columns."""
     target = plan.graph[exchange.edge.target.node.name]
-    fields = fields_read(target)
-    if isinstance(fields, str):
-        return fields
+    facts = facts_of(target)
+    if facts.functions:
+        return f"{target.name} may read any field"
+    if facts.sends != "values":
+        return f"{target.name} keeps or sends whole items"
     ports = {edge.source.name for edge in plan.graph.edges if edge.source.node.name == target.name}
     if "error" in ports:  # a sender foresees most refusals, but not those that depend on the receiver's state
         return f"{target.name}.error needs whole items"
@@ -94,7 +86,7 @@ def _fields_wanted(plan: SpreadPlan, exchange: EdgePlan) -> frozenset[str] | str
     needs_watermarks = _leads_to_windows(plan, target) or carries_watermarks(plan, exchange)
     if needs_watermarks and waits_until_end_of(plan, exchange) is None:
         return f"{target.name} or a later node needs the watermarks between its items"
-    return fields
+    return frozenset(name for read in facts.reads for name in read.fields or ())
 
 
 def _leads_to_windows(plan: SpreadPlan, node: Node) -> bool:

@@ -103,10 +103,10 @@ def prepare_upgrade(
     for snapshots in saved.snapshots.values():
         of_nodes = {name: each for name, each in snapshots.items() if name in graph.nodes}  # without hidden nodes
         check_made_with(graph, of_nodes, allow_changed=allow_changed)  # refuses other arguments, such as another key
-    lacking = lacking_fields(saved, graph)
-    if lacking and not allow_changed:
+    lacking = list(lacking_fields(saved, graph))
+    if not allow_changed and (problems := [sentence for _, sentence, needs_more in lacking if needs_more]):
         raise StateError(
-            f"{subject}: {'; '.join(lacking.values())}; first resume the earlier graph and suspend it, which finishes "
+            f"{subject}: {'; '.join(problems)}; first resume without that change and suspend the run, which finishes "
             f"those rows, or pass allow_changed=True to continue with them as they are"
         )
     try:
@@ -121,7 +121,7 @@ def prepare_upgrade(
     # Sinks may have written rows after this state was saved.
     after, sink_effects = settle_later_output(store, state, graph, plan, moved)
     warnings = tuple(_warn_of_changed_keys(node) for node in misplaced_nodes(saved, graph))
-    warnings += tuple(Effect(node, "data.rows_lack_fields", sentence) for node, sentence in lacking.items())
+    warnings += tuple(Effect(node, "data.rows_lack_fields", sentence) for node, sentence, _ in lacking)
     if store is None or state.savepoint is None:
         return Upgrade(state, saved, after, changes, effects=sink_effects + warnings)
 

@@ -169,7 +169,7 @@ def test_rows_of_a_new_file_that_are_late_after_a_resume_are_whole(tmp_path):
     assert sorted(journey.go(graph, Stage(8))["late"].items, key=BY_ID) == rows[:600]
 
 
-@pytest.mark.parametrize("how", [sw.sum(1 / sw.col("id")), sw.sum("note")], ids=["division by zero", "text"])
+@pytest.mark.parametrize("how", [sw.sum(1 / sw.col("id")), sw.sum(sw.setting("x", 1.0) / sw.col("id")), sw.sum("note")])
 def test_a_refused_row_is_whole_in_the_failure_and_on_the_port_error(how):
     rows, window = readings(400, keys="a"), sums(how)
     job = table(rows) >> window >> sw.Count("out")
@@ -179,10 +179,19 @@ def test_a_refused_row_is_whole_in_the_failure_and_on_the_port_error(how):
     assert run["refused"].items[0].item == rows[0]
 
 
-def test_times_among_the_fields_keep_their_zone(blocks):
-    rows = [row | {"seen": datetime.fromtimestamp(row["at"], ZoneInfo("Asia/Tokyo"))} for row in readings(10, keys="a")]
-    (result,) = with_late(table(rows), sums(sw.max("seen"))).run_to_end(shards=2)["out"].items
-    assert result.value.isoformat() == rows[-1]["seen"].isoformat()
+@pytest.mark.parametrize("zone", [None, UTC, ZoneInfo("Europe/Berlin"), timezone(timedelta(hours=2))], ids=str)
+@pytest.mark.parametrize("kind", [Parquet, CSV])
+def test_times_among_the_fields_keep_their_zones(kind, zone, tmp_path, blocks):
+    first = 1_711_000_000.5  # ten days before summer time
+    rows = [{"at": n, "key": n % 60 // 30, "seen": datetime.fromtimestamp(first + n * 900, zone)} for n in range(1800)]
+    (path := tmp_path / "rows").write_text(
+        "at,key,seen\n" + "".join(f"{row['at']},{row['key']},{row['seen'].isoformat()}\n" for row in rows)
+    )
+    if kind is Parquet:
+        parquet.write_table(pa.Table.from_pylist([rows[0] | {"seen": None}, *rows[1:]]), path)
+    run = with_late(kind("rows", path, time="at"), sums(sw.max("seen"))).run_to_end(shards=2)
+    assert {each.value.isoformat() for each in run["out"].items} == {row["seen"].isoformat() for row in rows[29::30]}
+    assert any(type(batch.items) is not list for batch in batches_in(blocks)) == (kind is Parquet or zone is None)
 
 
 @pytest.mark.parametrize(

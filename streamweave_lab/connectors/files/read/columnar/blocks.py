@@ -138,7 +138,9 @@ def _columns_of(columns: list[Column], start: int, count: int) -> Columns:
     """Return `count` rows from the index `start` on, as Columns."""
     by_name = {each.name: each for each in columns}
     column = partial(_column, by_name, slice(start, start + count))
-    return Columns(Block(count, column, partial(_rows, columns, start), tuple(by_name)))
+    block = Block(count, column, partial(_rows, columns, start), tuple(by_name))
+    block.with_one_zone = by_name
+    return Columns(block)
 
 
 def _column(columns: Mapping[str, Column], rows: slice, name: str) -> Any | None:
