@@ -94,14 +94,15 @@ def _item_limit(
     else:
         limit = min(_WORK_SECONDS / node.seconds_each if node.seconds_each else inf, _GROWTH_IF_MEASURED * items_done)
     for edge in output_edges:
-        limit = min(limit, _limit_through(edge, later_limits[edge.receiver], items_done))
+        held = node.held - node.unfinished if split_port(edge.source)[1] == "out" else 0
+        limit = min(limit, _limit_through(edge, later_limits[edge.receiver], items_done, held))
     return limit
 
 
-def _limit_through(edge: EdgeStatus, receiver_limit: float, items_done: int) -> float:
+def _limit_through(edge: EdgeStatus, receiver_limit: float, items_done: int, held: int) -> float:
     """Return how many items a node may take, so that its receiver on `edge` gets at most `receiver_limit`."""
-    if edge.sent:  # a node may send more or fewer items than it takes
-        return receiver_limit * items_done / edge.sent
+    if edge.sent:  # a node may send more or fewer items than it takes, and none yet for those that it holds
+        return receiver_limit * max(items_done - held, min(items_done, edge.sent)) / edge.sent
     return _GROWTH_IF_UNREACHED * items_done if _is_unreached(edge, receiver_limit) else inf
 
 

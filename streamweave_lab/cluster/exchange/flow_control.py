@@ -58,6 +58,8 @@ class Route(NamedTuple):
     """The edges between shards that come after it."""
     later_hops: int = 0
     """The highest number of those edges ("hops") that one item passes."""
+    max_lead: float | None = None
+    """How many items of all senders may wait for the frontier behind the edge; None if no node there waits for it."""
 
 
 class FlowControl:
@@ -88,6 +90,7 @@ class FlowControl:
         self._allowance.raise_to_credit(self._credit.items)
         self._learned_from: tuple[object, float] | None = None
         """The inputs from which the Passage last learned. It need not learn again until they change."""
+        self._limit_lead(self._credit)
 
     def add(self, items: int) -> None:
         """Note that the Send has taken more items."""
@@ -129,6 +132,7 @@ class FlowControl:
         if self._route.capacity is None:
             if (credit := outgoing.credits().get(self._edge)) is not None:
                 self._credit = self._fitted(credit)
+            self._limit_lead(credit or self._credit)
             outgoing.allowances[self._edge] = self._allowed()
         self._allowance.learn(now, self._total_items - in_flight, self._flight_seconds(), is_slow=self._credit.is_slow)
         if not self._credit.window_seconds:  # else the next watermark may lower it
@@ -139,6 +143,12 @@ class FlowControl:
             or outgoing.unpublished(self._edge) >= _MAX_UNPUBLISHED_BLOCKS
         )
         self._set_full(in_flight >= self._allowed() or is_too_much)
+
+    def _limit_lead(self, credit: Credit) -> None:
+        """Limit the items that are ahead of other shards. They count as read, but a drain must still finish them."""
+        if self._route.max_lead is not None and self._route.capacity is None:
+            items = max(self._allowed(), 0 if credit.window_seconds else credit.items)
+            self._outgoing.leads[self._edge] = min(items, self._route.max_lead / credit.senders)
 
     def _fitted(self, credit: Credit) -> Credit:
         """Return a credit for the present round trips and the size of the items."""

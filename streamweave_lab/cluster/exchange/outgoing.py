@@ -70,6 +70,8 @@ class Outgoing:
         """By edge: how many items may be in flight. Commits save it, so that a takeover need not begin with few."""
         self.item_bytes: dict[str, int] = {}
         """By edge: the mean size of an item in the blocks that were published last."""
+        self.leads: dict[str, float] = {}
+        """By edge: by how many items the sources before it may be ahead of other shards in event time."""
         self.is_full = False
         """Whether sources wait for the receivers of an edge. Only new `readings` let them continue."""
         self.commit_seconds = 0.5

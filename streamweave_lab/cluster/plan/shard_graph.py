@@ -13,6 +13,7 @@ from __future__ import annotations
 import re
 from copy import copy
 from functools import partial
+from math import inf
 from typing import Any, NamedTuple, cast
 
 from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, Send, exchange_name
@@ -28,13 +29,15 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement, placed
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
 from streamweave_lab.graph.source import Source
-from streamweave_lab.graph.walks import upstream_of
+from streamweave_lab.graph.walks import edges_after, edges_before, upstream_of
 from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.values.exact_time import granularity
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 
 _COLUMNS_CAPACITY = 32 * DEFAULT_CAPACITY
 """Columns pay only in large blocks."""
+_HELD_LEAD = 4000
+"""The most items that run ahead into each shard of a node which keeps them whole, and so must save them."""
 
 
 class _Ahead(NamedTuple):
@@ -64,7 +67,7 @@ def graph_of_shard(
     The Sends write to `outgoing`, and the Receives read from `blocks`. `epoch` rises with each takeover of the shard.
     `adapts` is for exchanges without a capacity: their limit follows the speed of the receivers, or else is a default.
     """
-    own_nodes = _nodes_on(plan, shard, epoch, blocks)
+    own_nodes = _nodes_on(plan, shard, epoch, blocks, outgoing)
     if not own_nodes:
         return None
     granularities, ahead = _granularities(plan), _exchanges_ahead(plan)
@@ -88,6 +91,9 @@ def graph_of_shard(
             if route.capacity is None and has_source:
                 route = route._replace(later_edges=ahead[target].edges, later_hops=ahead[target].hops)
                 outgoing.later_edges |= route.later_edges
+            if granularities[target] is not None and _is_first(plan, each):
+                held_lead = _HELD_LEAD * len(plan.places[target])
+                route = route._replace(max_lead=held_lead if _holds_items(plan.graph[target]) else inf)
             send = sends[f"{name}.send"] = _make_send(plan, each, route, outgoing, granularities[target])
             send.fields = fields
             edges.append(Edge(edge.source, send.in_, edge.capacity))
@@ -150,7 +156,7 @@ def _exchanges_ahead(plan: SpreadPlan) -> dict[str, _Ahead]:
     return ahead
 
 
-def _nodes_on(plan: SpreadPlan, shard: int, epoch: int, blocks: Blocks) -> dict[str, Node]:
+def _nodes_on(plan: SpreadPlan, shard: int, epoch: int, blocks: Blocks, outgoing: Outgoing) -> dict[str, Node]:
     """Return the nodes of a shard, each told where it runs. Of a divided source, the shard gets its own part."""
     nodes: dict[str, Node] = {}
     for name, places in plan.places.items():
@@ -161,10 +167,26 @@ def _nodes_on(plan: SpreadPlan, shard: int, epoch: int, blocks: Blocks) -> dict[
             nodes[name] = node = placed(node, Placement(shard, places, epoch))
             if are_in_splits(plan.parts.get(name)):
                 # The source's splits (files, partitions) are divided among shards, which keep in step in event time.
-                cast("InSplits[Any]", node)._other_shards = partial(
-                    _progress_of_other_shards, blocks, name, shard, len(places)
-                )
+                source = cast("InSplits[Any]", node)
+                source._other_shards = partial(_progress_of_other_shards, blocks, name, shard, len(places))
+                later = [exchange_name(edge) for edge, _ in edges_after(plan.graph.edges, name, None, lambda *_: None)]
+                source._max_lead = partial(_max_lead, outgoing, later)
     return nodes
+
+
+def _max_lead(outgoing: Outgoing, edges: list[str]) -> float:
+    return min((outgoing.leads.get(edge, inf) for edge in edges), default=inf)
+
+
+def _is_first(plan: SpreadPlan, exchange: EdgePlan) -> bool:
+    """Return whether no other edge between shards comes before this one."""
+    before = set(map(id, edges_before(plan.graph, exchange.edge.source.node.name)))
+    return not any(id(each.edge) in before for each in plan.exchanged)
+
+
+def _holds_items(node: Node) -> bool:
+    facts = facts_of(node)
+    return facts.sorts and facts.lineage != "windows"
 
 
 def _progress_of_other_shards(blocks: Blocks, source: str, shard: int, shards: int) -> ShardProgress:

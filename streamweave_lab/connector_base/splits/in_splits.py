@@ -62,6 +62,8 @@ class InSplits(Source[T]):
     """What the parts in one process need to find out only once."""
     _other_shards: Callable[[], ShardProgress] | None = None
     """Returns how far the other parts have come; None unless the source is divided among shards."""
+    _max_lead: Callable[[], float] | None = None
+    """Returns by how many items it may be ahead of them at present."""
     _has_several = True
     """Whether there can be more than one split. It is False for a single file."""
     _is_away = False
@@ -149,6 +151,7 @@ class InSplits(Source[T]):
         timing = partial(event_times, self.time, ahead_of(self)) if is_merged else None
         self._splits = Splits(timing, max_lead_seconds, self._other_shards, self._column_work())
         self._splits.limits_lead = self.lag < inf
+        self._splits.max_lead = self._max_lead
         return self._splits
 
     def _tune(self, changes: Mapping[str, float | None]) -> None:

@@ -52,7 +52,7 @@ class LeadLimit:
     """
 
     def __init__(self, max_items: int) -> None:
-        self._max_items = max_items
+        self.max_items = max_items
         self._batches_ahead: list[tuple[float, int]] = []
         """A heap of (newest event time, number of items), for the batches that were sent ahead of the slowest split."""
         self._items_ahead = 0
@@ -60,7 +60,7 @@ class LeadLimit:
 
     def count_batch(self, newest_time: float, item_count: int, slowest_time: float) -> None:
         """Count a batch that was just sent, if it is ahead of the slowest split. Counting stops at the limit."""
-        if newest_time > slowest_time and self._items_ahead < self._max_items:
+        if newest_time > slowest_time and self._items_ahead < self.max_items:
             heappush(self._batches_ahead, (newest_time, item_count))
             self._items_ahead += item_count
 
@@ -69,6 +69,6 @@ class LeadLimit:
         while self._batches_ahead and self._batches_ahead[0][0] <= slowest_time:  # the slowest split has caught up
             _, item_count = heappop(self._batches_ahead)
             self._items_ahead -= item_count
-        if self._items_ahead < self._max_items or max_seconds == inf:
+        if self._items_ahead < self.max_items or max_seconds == inf:
             return inf
         return slowest_time + max_seconds

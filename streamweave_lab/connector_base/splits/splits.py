@@ -124,7 +124,10 @@ class Splits:
         # These two count the items that were sent ahead of quiet splits and of peers, and say when to stop.
         self._lead_over_quiet = LeadLimit(MAX_LEAD_ITEMS)
         factor = _LEAD_ON_COLUMNS if columns is not None and columns.are_kept else 1
-        self._lead_over_peers = LeadLimit(MAX_LEAD_ITEMS_OVER_PEERS * factor)
+        self._longest_lead = MAX_LEAD_ITEMS_OVER_PEERS * factor
+        self._lead_over_peers = LeadLimit(self._longest_lead)
+        self.max_lead: Callable[[], float] | None = None
+        """Returns a lower limit for that lead, if later nodes are slow."""
 
     # --- For the reader ---
 
@@ -307,6 +310,7 @@ class Splits:
             # Columns come in large blocks. If each of many splits offered a whole one, the merge would block the loop.
             sharers = self._overlap if self._columns is None else max(self._overlap, overlap)
             offered = min(max(min_items, self._merge_size // sharers), len(split.keys))
+            offered = min(offered, 1 + self._lead_over_peers.max_items // 4)  # the lead is checked only between merges
             total_offered += offered
             has_more = not split.has_ended or offered < len(split.keys)
             if has_more:
@@ -324,6 +328,8 @@ class Splits:
     def _latest_allowed_key(self) -> float:
         """Return the key beyond which items would be too far ahead of quiet splits or of other shards."""
         self._lowest_peer_key = self.read_peer_progress().low
+        if self.max_lead is not None:
+            self._lead_over_peers.max_items = int(min(self.max_lead(), self._longest_lead))
         max_seconds = self._max_lead_seconds if self.limits_lead else inf
         return min(
             self._lead_over_quiet.latest_allowed_time(self.held_at, max_seconds),
