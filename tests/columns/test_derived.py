@@ -114,10 +114,10 @@ def test_the_shards_count_together_and_share_one_table(tmp_path: Path):
     assert run["named"]._table is graph["named"]._table
 
 
-def test_on_shards_the_nodes_before_the_exchange_stay_on_columns():
+def test_on_shards_the_nodes_on_both_sides_of_the_exchange_stay_on_columns():
     run = shop().run_to_end(shards=3)
     check_totals(run)
-    assert on_columns(run) == ["sales", "named", "worth"]
+    assert on_columns(run) == ["sales", "named", "worth", "months"]
 
 
 @pytest.mark.systems

@@ -94,10 +94,10 @@ def test_a_table_names_the_node_for_which_it_gives_rows_and_a_list_says_nothing(
     assert notes(sw.Replay("rows", [1]) >> sw.Filter("all", bool)) == {}
 
 
-def test_on_shards_rows_begin_where_items_go_to_the_shard_of_their_key() -> None:
-    said = notes(rows() >> valid() >> stats(), shards=2)
-    assert said["valid"].endswith("Rows begin after valid: items travel between shards as rows.")
-    assert said["stats"] == "Rows begin before stats: items travel between shards as rows."
+def test_on_shards_rows_begin_where_whole_items_go_to_the_shard_of_their_key() -> None:
+    said = notes(rows() >> valid() >> stats(sw.max_by("temp")), shards=2)
+    assert said["valid"].endswith("Rows begin after valid: stats keeps or sends whole items.")
+    assert said["stats"] == "Rows begin before stats: stats keeps or sends whole items."
 
 
 def test_one_odd_row_makes_only_its_neighbours_rows_and_is_refused_as_on_rows(monkeypatch: Any) -> None:

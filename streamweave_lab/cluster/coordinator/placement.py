@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from itertools import cycle, islice
+from typing import Any, cast
 
-from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.cluster.plan.spread import SpreadPlan, are_in_splits
 from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
@@ -26,8 +27,8 @@ def input_bytes(plan: SpreadPlan) -> Counter[int]:
     """Return by shard how much its sources have to read, as far as this machine can see. It waits for the disk."""
     sizes = Counter[int]()
     for name, parts in plan.parts.items():
-        if isinstance(source := plan.graph[name], InSplits):
-            sizes.update(source._bytes_by_part(len(parts)))
+        if are_in_splits(parts):
+            sizes.update(cast("InSplits[Any]", plan.graph[name])._bytes_by_part(len(parts)))
     return sizes
 
 

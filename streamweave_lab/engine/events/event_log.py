@@ -266,7 +266,7 @@ class Events:
 
     def adopt(self, entry: EventStatus) -> None:
         """Add an event that is already redacted, such as one from a worker."""
-        is_about_order = warns_of_order(entry.event, entry.level)
+        is_about_order = entry.node and warns_of_order(entry.event, entry.level)
         if is_about_order or entry.event in _ONCE_PER_MESSAGE:
             topic = f"order at {entry.node}" if is_about_order else entry.message
             if topic in self._told:
