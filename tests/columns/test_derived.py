@@ -130,7 +130,7 @@ def test_the_shop_moves_from_one_loop_to_workers(tmp_path: Path):
         run = shop().start(workers=2, shards=3, store=store, resume=True)
         await run.done()
         check_totals(run)
-        assert on_columns(run) == ["sales", "named", "worth"]
+        assert on_columns(run) == ["sales", "named", "worth", "months"]
 
     asyncio.run(main())
 
