@@ -15,6 +15,7 @@ import numpy as np
 
 from streamweave_lab.columns.batch import Block, Columns
 from streamweave_lab.columns.vector import Array, Vector, distinct_of
+from streamweave_lab.graph.items.dict_rows import as_dicts
 from streamweave_lab.graph.on_columns import NeedsRows
 
 _TIMES = ("instant", "local time")
@@ -102,15 +103,10 @@ def _datetimes(microseconds: list[int | None], zone: tzinfo | None) -> list[date
 
 
 def _rows(vectors: Mapping[str, Vector], examples: Mapping[str, datetime], indexes: Sequence[int]) -> list[Any]:
-    rows: list[dict[str, Any]] = [{} for _ in indexes]
     places = slice(indexes.start, indexes.stop) if isinstance(indexes, range) else np.asarray(indexes)
-    for name, vector in vectors.items():
-        values = vector.at(places).tolist()
-        if name in examples:
-            values = _datetimes(values, examples[name].tzinfo)
-        for row, value in zip(rows, values, strict=True):
-            row[name] = value
-    return rows
+    cells = {name: vector.at(places).tolist() for name, vector in vectors.items()}
+    cells |= {name: _datetimes(cells[name], example.tzinfo) for name, example in examples.items()}
+    return as_dicts(cells, len(indexes))
 
 
 def _without_spare_labels(vector: Vector, tolerated: int = 1) -> Vector:

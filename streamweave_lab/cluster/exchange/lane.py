@@ -73,7 +73,7 @@ class Lane:
         self._entries: dict[int, list[Entry]] = {receiver: [] for receiver in receivers}
         self._pile: Pile | None = None
         self._form: object = None
-        """What the items of the pile have in common. Others cannot be in one batch with them."""
+        """Describes the pile's items, such as the types of their columns. A batch has items of only one form."""
         self._watermark: Watermark | None = None
         """The watermark after the entries, and before the pile. A newer one replaces it while no items follow."""
 

@@ -11,6 +11,8 @@ from typing import Any
 
 from msgspec import msgpack
 
+from streamweave_lab.graph.items.dict_rows import as_dicts
+
 _FEWEST_ROWS = 8
 _READERS: dict[str, Any] = {
     "date": msgpack.Decoder(list[date | None]),
@@ -31,12 +33,7 @@ def stored_table(rows: list[Any]) -> tuple[list[str], list[Any]] | None:
 def rows_from(names: list[str], stored: list[Any]) -> list[dict[str, Any]]:
     """Return the rows that `stored_table` was given."""
     columns = [_READERS[each[0]].decode(each[1]) if type(each) is tuple else each for each in stored]
-    empty: dict[str, Any] = dict.fromkeys(names)
-    rows = [empty.copy() for _ in columns[0]]
-    for name, cells in zip(names, columns, strict=True):
-        for row, cell in zip(rows, cells, strict=True):
-            row[name] = cell
-    return rows
+    return as_dicts(dict(zip(names, columns, strict=True)), len(columns[0]))
 
 
 def _stored_cells(cells: list[Any]) -> list[Any] | tuple[str, bytes]:

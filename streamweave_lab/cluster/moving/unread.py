@@ -154,7 +154,7 @@ def _saved_edges(saved: SavedRun) -> list[str]:
 
 
 def _fields_by_edge(saved: SavedRun, edges: list[str]) -> dict[str, set[str]]:
-    """Return the fields that all rows have, for the edges with blocks of columns."""
+    """Return the fields of the waiting columns, by edge."""
     edge_by_exchange = {_exchange_name(edge): edge for edge in edges}
     fields: dict[str, set[str]] = {}
     for unread in saved.blocks:

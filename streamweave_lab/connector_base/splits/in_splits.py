@@ -59,7 +59,7 @@ class InSplits(Source[T]):
     _part: tuple[int, int] | None = None
     """Which part of the splits this source reads, and how many parts there are; None if it reads all."""
     _shared_by_parts: dict[Any, Any] | None = None
-    """What the parts in one process need to find out only once."""
+    """A cache that the parts in one process share, so that only one of them samples the files."""
     _other_shards: Callable[[], ShardProgress] | None = None
     """Returns how far the other parts have come; None unless the source is divided among shards."""
     _max_lead: Callable[[], float] | None = None

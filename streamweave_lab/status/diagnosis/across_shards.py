@@ -27,7 +27,7 @@ from streamweave_lab.status.shards.splits import has_items, holding_split
 _MOST = 0.5
 """From this share of the time on, a node counts as busy, and an edge as blocked."""
 _LEAST_SHARE = 1 / 3
-"""The exchange between shards is no bottleneck while it takes less of the time than this."""
+"""The exchange between shards must take at least this share of the time to count as the bottleneck."""
 _SLOW_EXCHANGE = (
     "the exchange between shards takes more time than any node; send fewer items and fields on this edge, "
     "use fewer shards= or one loop, and check that the store is quick and the machines have processor time to spare"

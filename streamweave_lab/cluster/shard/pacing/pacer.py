@@ -134,7 +134,7 @@ class _CommitLoop:
         self._publishing: asyncio.Task[None] | None = None
         """The last write of the splits' progress between two commits."""
         self._taken_at_commit = 0
-        """What `_count_taken` returned when the last commit began."""
+        """The number of items taken when the last commit began."""
         self._idle_period: IdlePeriod | None = None
         """None unless the shard is idle."""
         self._interval = pacer.base_interval
