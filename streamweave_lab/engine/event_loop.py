@@ -60,6 +60,8 @@ class Scheduler:
         self.runs: dict[Core, HostedRun] = {}
         """The runs by their cores, in the order of their next turns."""
         self.slice_seconds = SLICE_SECONDS
+        self.least_share_seconds = 0.0
+        """Each of several runs may work for so long at a stretch, even beyond the end of the slice."""
         self.iterations_between = ITERATIONS_BETWEEN
         self.is_guarded = False
         """Whether this is the loop of a kernel, where an interrupt ends a turn that blocks it."""
@@ -163,7 +165,7 @@ class Scheduler:
                 return False
             for core in ready:
                 if now < end and core in self.runs:
-                    self._take_turns(core, now, now + (end - now) / len(ready))
+                    self._take_turns(core, now, now + max((end - now) / len(ready), self.least_share_seconds))
                     now = self.clock.now()
                     self._move_to_back(core)
             if now >= end - self.slice_seconds * 0.05:  # the last twentieth is too short for another round

@@ -44,6 +44,7 @@ _POLL_SECONDS = 0.04
 _MAX_POLL_SECONDS = 0.2
 _QUIET_SHARE = 0.02
 """The wait between polls is this share of the time since the last change, within the two limits above."""
+_BACKLOG_ITEMS = 50_000
 _RETRY_SECONDS = 0.5
 _MAX_WAITING_ITEMS = 200_000
 """At most this many items wait in memory for one edge of a shard; the others stay in the database."""
@@ -80,6 +81,8 @@ class Listing:
             _ListedBlock(int(number), int(receiver), int(sender), int(items), edge)
             for number, receiver, sender, items, edge in rows
         )
+        self.has_backlog = sum(each.items for each in self.blocks) >= _BACKLOG_ITEMS
+        """Whether so many items are unread that a busy worker gains nothing by hearing of new ones at once."""
         pairs = (line.split(" ", 1) for line in (stopped or "").splitlines())
         self._stopped = {(edge, int(receiver)) for receiver, edge in pairs}
         last = [line.split(" ", 4) for line in (commits or "").splitlines()]
@@ -111,8 +114,8 @@ class ShardBlocks:
 
     def __init__(self, shard: int) -> None:
         self.shard = shard
-        self.waiting: dict[str, deque[tuple[int, Block]]] = {}
-        """By edge: pairs of the sending shard and its block."""
+        self.waiting: dict[str, deque[tuple[int, Block, int]]] = {}
+        """By edge: the sending shard, its block, and the number of items in that."""
         self.fetched: dict[tuple[str, int], int] = {}
         """By edge and sender: the number of the last block that was read from the database."""
         self.seen: Lineage = {}
@@ -142,13 +145,13 @@ class ShardBlocks:
                 self.fetched.setdefault((edge, sender), number)
             self.waiting[edge] = deque()
             return ()
-        return [waiting.popleft() for _ in range(len(waiting))]
+        return [waiting.popleft()[:2] for _ in range(len(waiting))]
 
-    def put(self, edge: str, sender: int, block: Block) -> None:
+    def put(self, listed: _ListedBlock, block: Block) -> None:
         """Add a block. From the thread that reads."""
-        self.waiting[edge].append((sender, block))
-        self.fetched[edge, sender] = block.number
-        self.arrived += block.items
+        self.waiting[listed.edge].append((listed.sender, block, listed.items))
+        self.fetched[listed.edge, listed.sender] = block.number
+        self.arrived += listed.items
         if not self._is_wakeup_scheduled:
             self._is_wakeup_scheduled = True
             soon_on(self._loop, self._wake_receives)
@@ -214,7 +217,11 @@ class BlockReader:
 
     def _poll_until_closed(self) -> None:
         wait = _POLL_SECONDS
+        polled_at = -inf
         while not self._closed.wait(wait):
+            if SYSTEM_CLOCK.now() < polled_at + _MAX_POLL_SECONDS and self._has_enough_work():
+                continue
+            polled_at = SYSTEM_CLOCK.now()
             try:
                 self._poll()
             except user_failure() as error:  # whatever it is, this thread must not end unnoticed
@@ -226,6 +233,9 @@ class BlockReader:
                 quiet_seconds = SYSTEM_CLOCK.now() - self._changed_at
                 wait = min(max(_POLL_SECONDS, quiet_seconds * _QUIET_SHARE), _MAX_POLL_SECONDS)
         self._store.close()
+
+    def _has_enough_work(self) -> bool:
+        return self.listing.has_backlog and any((core := each.core) and core.runnable for each in self._shards)
 
     def _poll(self) -> None:
         shards = {blocks.shard: blocks for blocks in self._shards}
@@ -286,7 +296,7 @@ class BlockReader:
 def _blocks_to_fetch(listing: Listing, shards: Mapping[int, ShardBlocks]) -> Iterator[_ListedBlock]:
     """Yield the blocks that these shards do not have yet and have room for, oldest first."""
     room = {
-        (shard, edge): _MAX_WAITING_ITEMS - sum(block.items for _, block in tuple(waiting))
+        (shard, edge): _MAX_WAITING_ITEMS - sum(items for _, _, items in tuple(waiting))
         for shard, blocks in shards.items()
         for edge, waiting in blocks.waiting.copy().items()
         if blocks.error is None
@@ -305,7 +315,7 @@ def _deliver(blocks: ShardBlocks, listed: _ListedBlock, data: bytes) -> None:
     """Decode a block into the inbox. After one has failed, deliver no more, because the shard must not skip it."""
     if blocks.error is None:
         try:
-            blocks.put(listed.edge, listed.sender, Block(listed.number, decode_entries(data)))
+            blocks.put(listed, Block(listed.number, decode_entries(data)))
         except user_failure() as error:
             why = error if isinstance(error, StateError) else f"they cause a {type(error).__name__}"
             blocks.error = StateError(

@@ -19,6 +19,8 @@ _FLIGHT_COMMITS = 3
 """An item counts as read after a commit of its sender, one of its receiver, and at worst another of its sender."""
 _BLOCKS_IN_FLIGHT = 5
 """Only whole blocks count as read. With a single one, receivers would run out of work before their sender goes on."""
+_LARGE_CREDIT = 50_000
+"""With such a credit, one commit publishes several blocks anyway, and each costs the store a row for each receiver."""
 _SMALL_BLOCK = 64
 """The fewest items for each receiver in a block, unless a slow node sets the pace."""
 _HOP_SHARE = 0.5
@@ -34,13 +36,10 @@ _CREDIT_BYTES = 24_000_000
 """The credits of an edge count up to this size. Above it the speed of the store matters, which only commits show."""
 _UNKNOWN_ITEM_BYTES = 500
 """The size that is assumed for an item until a block has been encoded."""
-_ITEM_OVERHEAD_BYTES = 10
+_ITEM_OVERHEAD_BYTES = 2
 """Even the smallest item is as much work as so many bytes."""
 _FIRST_WINDOWS = 4
 """If so many windows have passed without a result, their length does not say when the first one comes."""
-_FEW_SENDERS = 4
-_MOST_OF_MANY = 280_000
-"""The most unread items of each sender if there are more senders, because their memory adds up."""
 _MAX_UNPUBLISHED_BLOCKS = 1000
 """The most blocks that may wait for a commit, for each receiver. No other limit counts blocks without items."""
 
@@ -137,9 +136,8 @@ class FlowControl:
         self._allowance.learn(now, self._total_items - in_flight, self._flight_seconds(), is_slow=self._credit.is_slow)
         if not self._credit.window_seconds:  # else the next watermark may lower it
             self._allowance.raise_to_credit(self._credit.items)
-        most = MOST_IN_FLIGHT if self._credit.senders <= _FEW_SENDERS else _MOST_OF_MANY
         is_too_much = (
-            self._unread() >= max(most, self._route.capacity or 0)
+            self._unread() >= max(MOST_IN_FLIGHT, self._route.capacity or 0)
             or outgoing.unpublished(self._edge) >= _MAX_UNPUBLISHED_BLOCKS
         )
         self._set_full(in_flight >= self._allowed() or is_too_much)
@@ -170,7 +168,8 @@ class FlowControl:
         """Return how many items are gathered, for all receivers together, before they are sealed."""
         may_be_slow = self._credit.is_slow or self._credit.items < _SMALL_BLOCK
         minimum = 1 if self._route.capacity is None and may_be_slow else _SMALL_BLOCK * self._receivers
-        return max(min(self._allowed(), MOST_IN_FLIGHT) // _BLOCKS_IN_FLIGHT, minimum)
+        blocks = _BLOCKS_IN_FLIGHT if self._credit.items < _LARGE_CREDIT else 2
+        return max(min(self._allowed(), MOST_IN_FLIGHT) // blocks, minimum)
 
     def _flight_seconds(self) -> float:
         """Return how many seconds of work for the receivers may be in flight."""

@@ -51,16 +51,20 @@ class TextPile(RowPile):
     def __init__(self) -> None:
         super().__init__()
         self._joined: dict[int, list[str]] = defaultdict(list)
+        self._lengths: dict[int, int] = defaultdict(int)
 
     def add(self, shards: Sequence[int] | int, lists: Sequence[Sequence[Any]]) -> None:
         """Add items, and join them at once."""
         super().add(shards, lists)
         for shard, texts in self._items.items():
             self._joined[shard].append(SEPARATOR.join(texts))
+            self._lengths[shard] += len(texts)
         self._items.clear()
 
     def _items_by_shard(self) -> dict[int, Any]:
-        return {shard: JoinedTexts(SEPARATOR.join(parts)) for shard, parts in self._joined.items()}
+        return {
+            shard: JoinedTexts(SEPARATOR.join(parts), self._lengths[shard]) for shard, parts in self._joined.items()
+        }
 
 
 P = TypeVar("P", bound=Pile)

@@ -21,12 +21,13 @@ def are_texts(items: list[Any]) -> bool:
 class JoinedTexts(Sequence[Any]):
     """Stands for the list of texts in a batch."""
 
-    def __init__(self, joined: str) -> None:
+    def __init__(self, joined: str, length: int = 0) -> None:
         self.joined = joined
-        self._length = joined.count(SEPARATOR) + 1
+        self._length = length
+        """0 if the texts must be split to count them."""
 
     def __len__(self) -> int:
-        return self._length
+        return self._length or len(self._texts)
 
     def __getitem__(self, index: Any) -> Any:
         return self._texts[index]

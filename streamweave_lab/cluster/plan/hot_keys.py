@@ -11,7 +11,7 @@ A shard is a copy of the graph for some of the keys. Keys are hashed into `KEY_G
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict, deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterator, Mapping
 from math import ceil
 from random import Random
@@ -116,14 +116,14 @@ class SampledKeys(ShardFinder):
         return self._summary[1]
 
     def _summarise(self, texts: ItemTexts) -> Summary:
-        shards = Counter[int]()
-        weights = Counter[tuple[int, str]]()
+        shards = defaultdict[int, int](int)
+        weights = defaultdict[tuple[int, str], int](int)
         keys = {}
         for shard, text, key, weight in self._samples.copy():
             shards[shard] += weight
             weights[shard, text] += weight
             keys[text] = key
-        total = shards.total()
+        total = sum(shards.values())
         listed = {
             _describe_key(shard, text, keys[text], texts): weight / total
             for (shard, text), weight in weights.items()

@@ -9,7 +9,9 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from functools import reduce
 from math import inf
+from operator import iadd
 
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 
@@ -258,7 +260,7 @@ def _has_times(batch: Batch) -> bool:
 
 def _join(batches: list[Batch]) -> Batch:
     times = [time for batch in batches for time in batch.times or ()] if _has_times(batches[0]) else None
-    return Batch([item for batch in batches for item in batch.items], times)
+    return Batch(reduce(iadd, (batch.items for batch in batches), []), times)
 
 
 class Alignment:

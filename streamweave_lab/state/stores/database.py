@@ -140,7 +140,7 @@ class TransactionalStore(OwnNames, ABC):  # OwnNames keeps a user's subclass fro
         text = write_manifest(with_tails, logs=logs)
         in_tables.write_pieces(db, logs, self._where)
         states = [(checkpoint.id, name, state.data) for name, state in with_tails.nodes.items()]
-        db.executemany("INSERT INTO streamweave_states VALUES (?, ?, ?)", states)
+        execute_for_rows(db, "INSERT INTO streamweave_states VALUES {}", states)
         self._insert_and_prune(db, checkpoint.graph, checkpoint.id, text, logs)
         return Info(checkpoint.id, checkpoint.taken_at, checkpoint.bytes, checkpoint.reason, checkpoint.epoch)
 
@@ -363,10 +363,9 @@ class TransactionalStore(OwnNames, ABC):  # OwnNames keeps a user's subclass fro
             in_tables.delete_orphans(db)
 
     def _delete_rows(self, db: Database, ids: tuple[int, ...]) -> None:
-        if ids:
-            to_delete = [(number,) for number in ids]
-            db.executemany("DELETE FROM streamweave_states WHERE checkpoint = ?", to_delete)
-            db.executemany("DELETE FROM streamweave_checkpoints WHERE id = ?", to_delete)
+        rows = [(number,) for number in ids]
+        execute_for_rows(db, "DELETE FROM streamweave_states WHERE checkpoint IN ({})", rows)
+        execute_for_rows(db, "DELETE FROM streamweave_checkpoints WHERE id IN ({})", rows)
 
 
 def _piece_reader(db: Database) -> PieceReader:

@@ -8,6 +8,7 @@ chooses between these cases:
   shard drains or its sources wait for other shards.
 - An *early* commit comes as soon as items wait for other shards, if commits are cheap and the worker has time to spare.
   It also tells the senders of many items that these have been read, so that they can send more.
+- While the store has a *backlog* of unread items, commits are rare and large, because throughput is what counts then.
 - An *idle* shard, in which nothing has changed, makes no commit. `IdleShards` confirms its last one in the store.
 """
 
@@ -53,8 +54,12 @@ _EARLY_SECONDS = 0.04
 _MANY_ITEMS = 2000
 _MANY_SECONDS = 0.2
 """The same for a shard that has taken in `_MANY_ITEMS` since its commit. Large blocks then matter more than latency."""
-_SLICE_SECONDS = 0.006
-"""The time slice of the event loop. It is longer than in a notebook's kernel, because no cell waits for this loop."""
+_BUSY_SECONDS = 1.5
+"""The time between commits while the store has a backlog, and the worker has other work."""
+_LARGE_LOAD = 20_000
+"""A sender that is full, and has so many new items, does not wait for that."""
+_SLICE_SECONDS = 0.01
+"""How long a shard works at a stretch. Each change of shards pushes items and state out of the processor's cache."""
 _TOLERATED_SLOWDOWN = 4.0
 """Commits become rarer on a machine that is busier than this."""
 
@@ -84,7 +89,8 @@ class Pacer:
         if (now := SYSTEM_CLOCK.now()) >= self._adapt_at:
             self._adapt_at = now + 1.0
             self.contention.update()
-            scheduler_of(asyncio.get_running_loop()).slice_seconds = _SLICE_SECONDS * self.contention.slowdown
+            scheduler = scheduler_of(asyncio.get_running_loop())
+            scheduler.slice_seconds = scheduler.least_share_seconds = _SLICE_SECONDS * self.contention.slowdown
             for run in self.runs:
                 run.core.admission.slowdown = self.contention.slowdown
 
@@ -133,8 +139,8 @@ class _CommitLoop:
         """The time of the last commit, or of the last check that found nothing to commit."""
         self._publishing: asyncio.Task[None] | None = None
         """The last write of the splits' progress between two commits."""
-        self._taken_at_commit = 0
-        """The number of items taken when the last commit began."""
+        self._taken_at_commit = self._sent_at_commit = 0
+        """The numbers of items taken and sent when the last commit began."""
         self._idle_period: IdlePeriod | None = None
         """None unless the shard is idle."""
         self._interval = pacer.base_interval
@@ -175,6 +181,8 @@ class _CommitLoop:
             self._end_idle()
             return self._interval
         is_urgent = state is State.DRAINING
+        if not is_urgent and now < self._committed_at + self._pause_for_backlog():
+            return 2 * _EARLY_SECONDS
         if self._outgoing.is_full:  # without items, a commit only tells the senders what this shard has read
             is_urgent |= self._outgoing.has_items or not (self._pacer.is_busy or self._has_taken_many())
         interval = self._interval / _URGENT_SPEEDUP if is_urgent else self._interval
@@ -194,6 +202,14 @@ class _CommitLoop:
             await self._commit()
             return 0.0
         return self._skip_commit(now, interval)
+
+    def _pause_for_backlog(self) -> float:
+        """Return the least time between commits. Behind a backlog, frequent ones would bring no item sooner."""
+        pacer = self._pacer
+        has_load = self._outgoing.is_full and self._count_sent() >= self._sent_at_commit + _LARGE_LOAD
+        if has_load or not (pacer.commits_early and pacer.reader.listing.has_backlog):
+            return 0.0
+        return _BUSY_SECONDS if pacer.is_busy else COMMIT_SECONDS
 
     def _publish_progress_if_due(self) -> None:
         """Publish the progress of the splits if no commit has lately, because other shards may be waiting for it."""
@@ -232,7 +248,10 @@ class _CommitLoop:
 
     def _count_taken(self) -> int:
         """Return how many items have come from other shards, or were given to the Sends."""
-        return self._blocks.arrived + sum(runner.items_in["in"] for runner in self._send_runners)
+        return self._blocks.arrived + self._count_sent()
+
+    def _count_sent(self) -> int:
+        return sum(runner.items_in["in"] for runner in self._send_runners)
 
     def _needs_commit(self, now: float) -> bool:
         if self._outgoing.has_items:
@@ -265,6 +284,7 @@ class _CommitLoop:
         self._end_idle()
         self._changes.reset()
         self._taken_at_commit = self._count_taken()
+        self._sent_at_commit = self._count_sent()
         await self._run.checkpointer.take("interval")
         self._committed_at = self._interval_began_at = SYSTEM_CLOCK.now()
         self._last_commit_seconds = self._committed_at - began

@@ -78,6 +78,17 @@ class Connection(psycopg.Connection[Any]):
             with self._pinging:
                 self._is_in_use = False
 
+    @contextmanager
+    def preparing(self) -> Iterator[None]:
+        """Inside a transaction: have the server keep the plans of repeated statements, unless a pooler is between."""
+        # A pooler announces a process id of its own, and may give the next transaction to another process.
+        if self.backend is not None and self.backend[0] == self.info.backend_pid:
+            self.prepare_threshold = 1
+        try:
+            yield
+        finally:
+            self.prepare_threshold = None
+
     def _ping(self) -> None:
         while not self._has_closed.wait(_PING_SECONDS):
             with self._pinging, suppress(psycopg.Error):  # the transaction's next statement fails too
@@ -125,7 +136,7 @@ class Connection(psycopg.Connection[Any]):
 def connect(parameters: Mapping[str, Any]) -> Connection:
     """Return a new connection in autocommit mode. Raises: psycopg.Error, such as SilenceError.
 
-    It prepares no statements, because those would not survive a pooler such as PgBouncer.
+    It prepares statements only while `preparing`, because those would not survive a pooler such as PgBouncer.
     """
     connecting = partial(Connection.connect, "", autocommit=True, prepare_threshold=None, **parameters)
     if may_wait():

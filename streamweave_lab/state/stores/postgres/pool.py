@@ -89,7 +89,8 @@ class SessionPool(Session):
                         raise  # the transaction has failed, or the server is away and each further try is slow
                     self._refused_at = SYSTEM_CLOCK.now()
                 else:
-                    yield db
+                    with db.raw.preparing():
+                        yield db
                     return
 
     def _has_connection(self) -> bool:

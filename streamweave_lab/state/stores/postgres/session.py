@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import lru_cache, partial
 from threading import Event, RLock
-from typing import Any
+from typing import Any, Literal
 from urllib.parse import quote
 from weakref import WeakSet, finalize
 
@@ -155,7 +155,7 @@ class Session:
                 with connection.kept_alive():
                     yield Statements(connection)
             finally:
-                _roll_back(connection)
+                _end_quietly(connection, "COMMIT")  # nothing was written, and psycopg forgets all plans at a ROLLBACK
 
     @contextmanager
     def writing(self, action: str = "written", first_expression: str = "NULL") -> Iterator[Statements]:
@@ -174,7 +174,7 @@ class Session:
                 with connection.kept_alive():
                     yield Statements(connection)
             except BaseException:
-                _roll_back(connection)
+                _end_quietly(connection)
                 raise
             self._commit(connection, transaction_id=row[0])
 
@@ -333,7 +333,7 @@ class Session:
 class Statements:
     """A connection in a transaction, as a `Database`."""
 
-    def __init__(self, connection: psycopg.Connection[Any]) -> None:
+    def __init__(self, connection: Connection) -> None:
         self.raw = connection
         """The connection of psycopg, for COPY and savepoints."""
 
@@ -352,7 +352,7 @@ def _execute_begin(connection: Connection, begin: str) -> Any:
     try:
         cursor = connection.execute(begin.encode())
     except LockNotAvailable:
-        _roll_back(connection)
+        _end_quietly(connection)
         raise
     except BaseException as error:
         connection.close()  # without a rollback, so that a pooler also drops its connection to this server
@@ -380,9 +380,9 @@ def _reason(error: psycopg.Error) -> str:
     return error.diag.message_primary or str(error).partition("\n")[0].removeprefix("connection failed: ")
 
 
-def _roll_back(connection: psycopg.Connection[Any]) -> None:
+def _end_quietly(connection: psycopg.Connection[Any], statement: Literal["ROLLBACK", "COMMIT"] = "ROLLBACK") -> None:
     with suppress(psycopg.Error):  # the server rolls back when a connection ends
-        connection.execute("ROLLBACK")
+        connection.execute(statement)
     if connection.info.transaction_status != TransactionStatus.IDLE:  # it broke in the middle of many statements
         connection.close()
 
