@@ -13,11 +13,12 @@ from __future__ import annotations
 from math import inf
 
 from streamweave_lab.cluster.exchange import exchange_name
-from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, Credit
-from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan
+from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, Credit, Results
+from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan, are_in_splits
 from streamweave_lab.engine.core.admission import is_cheap
 from streamweave_lab.graph.drawing.shape import split_port
 from streamweave_lab.graph.facts import facts_of
+from streamweave_lab.graph.walks import nodes_before, sources_before
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 
@@ -46,34 +47,77 @@ def credits_by_edge(plan: SpreadPlan, status: Status) -> dict[str, Credit]:
     """Return each sender's credit for every edge between shards. `status` has the sums over all shards."""
     if not plan.exchanged:
         return {}
-    output_edges: dict[str, list[EdgeStatus]] = {}
-    for edge in status.edges:
-        output_edges.setdefault(edge.sender, []).append(edge)
-    # Both are by node, and include all nodes after it. So the loop goes backwards from the sinks.
-    item_limits: dict[str, float] = {}
-    loads: dict[str, float] = {}
-    for node in reversed(status.nodes):
-        edges = output_edges.get(node.name, [])
-        loads[node.name] = (node.load or 0.0) + sum(loads[edge.receiver] for edge in edges)
-        item_limits[node.name] = _item_limit(plan, node, edges, item_limits)
-    sender_counts = _count_sending_shards(plan, status)
-    credit_by_edge = {}
-    for each in plan.exchanged:  # the edges between shards
-        sender, receiver = each.edge.source.node.name, each.edge.target.node.name
-        node = status.node(receiver)
-        is_young = node.busy_seconds + node.idle_seconds + node.blocked_seconds < _YOUNG_SECONDS
-        may_be_busy = is_young or loads[receiver] >= _BUSY_LOAD
+    speeds = _Speeds(plan, status)
+    return {exchange_name(each.edge): speeds.credit_of(each) for each in plan.exchanged}
+
+
+class _Speeds:
+    """What one Status says about how much the nodes can take."""
+
+    def __init__(self, plan: SpreadPlan, status: Status) -> None:
+        self._plan = plan
+        self._status = status
+        self._sender_counts = _count_sending_shards(plan, status)
+        self._outputs: dict[str, list[EdgeStatus]] = {node.name: [] for node in status.nodes}
+        for edge in status.edges:
+            self._outputs[edge.sender].append(edge)
+        # Both are by node, and include all nodes after it. So the loop goes backwards from the sinks.
+        self._limits: dict[str, float] = {}
+        self._loads: dict[str, float] = {}
+        for node in reversed(status.nodes):
+            edges = self._outputs[node.name]
+            self._loads[node.name] = (node.load or 0.0) + sum(self._loads[edge.receiver] for edge in edges)
+            self._limits[node.name] = _item_limit(plan, node, edges, self._limits)
+
+    def credit_of(self, exchange: EdgePlan) -> Credit:
+        """Return the credit of each sender on an edge between shards."""
+        graph, limits = self._plan.graph, self._limits
+        sender, receiver = exchange.edge.source.node.name, exchange.edge.target.node.name
+        node, senders = self._status.node(receiver), self._sender_counts[sender]
+        incoming = next(edge for edge in self._outputs[sender] if edge.receiver == receiver)
+        may_be_busy = _is_young(node) or self._loads[receiver] >= _BUSY_LOAD
         # Whether the nodes after the edge set the pace, so that more items in flight would only wait.
-        is_slow = may_be_busy and item_limits[receiver] < _QUICK_CREDIT
-        skew = _YOUNG_SKEW if is_young else _SKEW
-        limit = item_limits[receiver] / skew if is_slow else item_limits[receiver]
+        is_slow = may_be_busy and limits[receiver] < _QUICK_CREDIT
+        skew = _YOUNG_SKEW if _is_young(node) else _SKEW
+        limit = limits[receiver] / skew if is_slow else limits[receiver]
         total = int(min(max(limit, FEWEST_ITEMS), _MAX_CREDIT))
-        credit = Credit(total // sender_counts[sender], is_slow, sender_counts[sender])
-        rule = late_rule_of(plan.graph[receiver])  # a node with windows of event time has one
-        if rule and any(_is_unreached(edge, item_limits[edge.receiver]) for edge in output_edges.get(receiver, ())):
+        read = sum(self._status.node(source.name).items_out.get("out", 0) for source in sources_before(graph, sender))
+        credit = Credit(total // senders, is_slow, senders, read_for_each=max(1.0, read / max(1, incoming.sent)))
+        if (rule := late_rule_of(graph[receiver])) is None:  # a node with windows of event time has one
+            return credit
+        if any(_is_unreached(edge, limits[edge.receiver]) for edge in self._outputs[receiver]):
             credit = credit._replace(window_seconds=rule.step)
-        credit_by_edge[exchange_name(each.edge)] = credit
-    return credit_by_edge
+        if results := self._results_of(node, rule.step, has_input=incoming.queued > 0):
+            # Event time limits the senders together, so each may have all that the later nodes can take.
+            own_share = _item_limit(self._plan, node, [], {}) / skew / senders
+            credit = credit._replace(items=max(credit.items, int(min(total, own_share))), results=results)
+        return credit
+
+    def _results_of(self, node: NodeStatus, step: float, *, has_input: bool) -> Results | None:
+        """Return the report about a node with windows; None if its results should not limit the source."""
+        edges = [edge for edge in self._outputs[node.name] if split_port(edge.source)[1] == "out"]
+        limit = min((self._limits[edge.receiver] for edge in edges), default=inf)
+        if limit >= _QUICK_CREDIT or not self._can_keep_in_step_with(node):
+            return None
+        frontier = -inf if node.frontier is None else node.frontier
+        return Results(step, frontier, edges[0].sent, limit / _WORK_SECONDS, has_input)
+
+    def _can_keep_in_step_with(self, node: NodeStatus) -> bool:
+        """Return whether one source in splits feeds a node, and loses nothing by waiting for the node's frontier."""
+        before = nodes_before(self._plan.graph, node.name)
+        earlier = [self._status.node(each.name) for each in before]
+        source, *others = (each for each in earlier if each.role == "source")
+        if others or not are_in_splits(self._plan.parts.get(source.name)) or any(map(late_rule_of, before)):
+            return False
+        if source.splits and source.splits.counts.get("quiet"):  # it holds the frontier, but other branches want items
+            return False
+        # Shards must run ahead to share hard work before the node. A young source is busy only with opening its files.
+        load = sum(each.load or 0.0 for each in earlier if not (each is source and _is_young(node)))
+        return load <= max(self._loads[node.name], _BUSY_LOAD / 2)
+
+
+def _is_young(node: NodeStatus) -> bool:
+    return node.busy_seconds + node.idle_seconds + node.blocked_seconds < _YOUNG_SECONDS
 
 
 def _item_limit(

@@ -25,6 +25,19 @@ _MAX_STRETCH = 8
 """A credit is 1.5 s of work. A drain must be able to finish a stretched one too."""
 
 
+class Results(NamedTuple):
+    """How far a node with windows has come on all shards, and how many results the later nodes can take."""
+
+    step: float
+    """The event time between the ends of two windows."""
+    frontier: float
+    sent: int
+    rate: float
+    """The results that the later nodes work off in a second; 0 if they are not measured yet."""
+    has_input: bool
+    """Whether items are on their way to the node, so that it goes on without new ones."""
+
+
 class Credit(NamedTuple):
     """The coordinator's estimate for one edge between shards."""
 
@@ -36,6 +49,10 @@ class Credit(NamedTuple):
     """How many shards have items to send."""
     window_seconds: float = 0.0
     """The step of the receiver's windows, until their first result shows how slow the later nodes are; else 0."""
+    results: Results | None = None
+    """None unless the receiver has windows, and their results may be the hard work."""
+    read_for_each: float = 1.0
+    """How many items the sources have read for each on this edge; more than 1 behind a Filter."""
 
     def stretched(self, factor: float) -> Credit:
         """Return the credit for round trips of `factor` times the usual length, so that receivers stay as busy."""

@@ -30,6 +30,8 @@ On each such edge, a block counts as read only when its last receiver has read i
 """
 _SLOW_HOP_SHARE = 0.05
 """The same if a slow node sets the pace. More items would then only delay a drain, which must finish them all."""
+_BEFORE_WINDOWS_SHARE = 0.6
+"""Less is in flight to windows before a slow node, because a drain has the results of the open ones to do as well."""
 _ROUND_TRIP_SHARE = 0.75
 """A credit covers this share of a round trip. That includes the work on the items, so with all it would run away."""
 _CREDIT_BYTES = 24_000_000
@@ -103,6 +105,11 @@ class FlowControl:
             self._first_watermark = min(self._first_watermark, time)
             self._event_seconds = time - self._first_watermark
 
+    def note_window_end(self) -> None:
+        """Note that the watermark has ended a window. If slow nodes wait for its results, ask for a commit."""
+        if self._outgoing.credits().get(self._edge, self._credit).results is not None:
+            self._outgoing.note_items(self._edge, has_items=True)
+
     def is_block_full(self) -> bool:
         """Return whether the Send should seal the items that it has gathered."""
         return self._unsealed_items >= self._block_size()
@@ -145,8 +152,10 @@ class FlowControl:
     def _limit_lead(self, credit: Credit) -> None:
         """Limit the items that are ahead of other shards. They count as read, but a drain must still finish them."""
         if self._route.max_lead is not None and self._route.capacity is None:
-            items = max(self._allowed(), 0 if credit.window_seconds else credit.items)
-            self._outgoing.leads[self._edge] = min(items, self._route.max_lead / credit.senders)
+            items: float = max(self._allowed(), 0 if credit.window_seconds else credit.items)
+            if credit.results is not None:  # the horizon of `Lead` is the better limit
+                items = inf
+            self._outgoing.leads[self._edge] = credit.read_for_each * min(items, self._route.max_lead / credit.senders)
 
     def _fitted(self, credit: Credit) -> Credit:
         """Return a credit for the present round trips and the size of the items."""
@@ -176,6 +185,8 @@ class FlowControl:
         seconds = max(_FLIGHT_SECONDS, _FLIGHT_COMMITS * self._outgoing.commit_seconds)
         if self._passage is None:
             return seconds
+        if self._credit.is_slow and self._route.max_lead is not None:
+            seconds *= _BEFORE_WINDOWS_SHARE
         share = _SLOW_HOP_SHARE if self._credit.is_slow else _HOP_SHARE
         return seconds * (1 + share * (1 + self._route.later_hops))
 

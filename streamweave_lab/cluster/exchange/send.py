@@ -165,6 +165,7 @@ class Send(Sink[Any], TakesColumns):
         if self.keeps_times and self._route.senders > 1:  # the items of the others wait for it, so commit soon
             self._outgoing.note_items(self.edge, has_items=True)
         if mark.time >= self._exact_from:
+            self._flow.note_window_end()
             self._place_watermark()
             if self._exact_from == -inf:  # it may end idleness, of which receivers must hear before the next item
                 self._fast_lane.extend(self._lane)

@@ -17,6 +17,7 @@ from math import inf
 from typing import Any, NamedTuple, cast
 
 from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, Send, exchange_name
+from streamweave_lab.cluster.exchange.lead import Lead
 from streamweave_lab.cluster.plan.columns_between import carries_watermarks, fields_sent, waits_until_end_of
 from streamweave_lab.cluster.plan.hot_keys import SampledKeys
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan, are_in_splits
@@ -170,12 +171,8 @@ def _nodes_on(plan: SpreadPlan, shard: int, epoch: int, blocks: Blocks, outgoing
                 source = cast("InSplits[Any]", node)
                 source._other_shards = partial(_progress_of_other_shards, blocks, name, shard, len(places))
                 later = [exchange_name(edge) for edge, _ in edges_after(plan.graph.edges, name, None, lambda *_: None)]
-                source._max_lead = partial(_max_lead, outgoing, later)
+                source._lead_limits = Lead(outgoing, later).limits
     return nodes
-
-
-def _max_lead(outgoing: Outgoing, edges: list[str]) -> float:
-    return min((outgoing.leads.get(edge, inf) for edge in edges), default=inf)
 
 
 def _is_first(plan: SpreadPlan, exchange: EdgePlan) -> bool:

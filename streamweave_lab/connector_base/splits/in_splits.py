@@ -62,8 +62,8 @@ class InSplits(Source[T]):
     """A cache that the parts in one process share, so that only one of them samples the files."""
     _other_shards: Callable[[], ShardProgress] | None = None
     """Returns how far the other parts have come; None unless the source is divided among shards."""
-    _max_lead: Callable[[], float] | None = None
-    """Returns by how many items it may be ahead of them at present."""
+    _lead_limits: Callable[[float, float, float], tuple[float, float]] | None = None
+    """Says how far it may run ahead: as `Splits.lead_limits`, but also given the present time and the lag."""
     _has_several = True
     """Whether there can be more than one split. It is False for a single file."""
     _is_away = False
@@ -151,7 +151,8 @@ class InSplits(Source[T]):
         timing = partial(event_times, self.time, ahead_of(self)) if is_merged else None
         self._splits = Splits(timing, max_lead_seconds, self._other_shards, self._column_work())
         self._splits.limits_lead = self.lag < inf
-        self._splits.max_lead = self._max_lead
+        if (limits := self._lead_limits) is not None:
+            self._splits.lead_limits = lambda slowest: limits(slowest, self.clock.now(), self.lag)
         return self._splits
 
     def _tune(self, changes: Mapping[str, float | None]) -> None:

@@ -126,8 +126,8 @@ class Splits:
         factor = _LEAD_ON_COLUMNS if columns is not None and columns.are_kept else 1
         self._longest_lead = MAX_LEAD_ITEMS_OVER_PEERS * factor
         self._lead_over_peers = LeadLimit(self._longest_lead)
-        self.max_lead: Callable[[], float] | None = None
-        """Returns a lower limit for that lead, if later nodes are slow."""
+        self.lead_limits: Callable[[float], tuple[float, float]] | None = None
+        """Given the slowest peer's key, returns limits that slow later nodes set: that lead, and the latest key."""
 
     # --- For the reader ---
 
@@ -327,13 +327,19 @@ class Splits:
 
     def _latest_allowed_key(self) -> float:
         """Return the key beyond which items would be too far ahead of quiet splits or of other shards."""
-        self._lowest_peer_key = self.read_peer_progress().low
-        if self.max_lead is not None:
-            self._lead_over_peers.max_items = int(min(self.max_lead(), self._longest_lead))
-        max_seconds = self._max_lead_seconds if self.limits_lead else inf
+        peers = self.read_peer_progress()
+        self._lowest_peer_key = peers.low
+        if not self.limits_lead:
+            return inf
+        max_items, latest_key = (inf, inf) if self.lead_limits is None else self.lead_limits(peers.low)
+        if max(self.high, peers.high) < latest_key:  # event time gets there only with the next item, however far it is
+            latest_key = max(latest_key, min(self.low, peers.low))
+        self._lead_over_peers.max_items = int(min(max_items, self._longest_lead))
+        max_seconds = self._max_lead_seconds
         return min(
             self._lead_over_quiet.latest_allowed_time(self.held_at, max_seconds),
             self._lead_over_peers.latest_allowed_time(self._lowest_peer_key, max_seconds),
+            latest_key,
         )
 
     def _new_merge(self, parts: list[tuple[Split, int]]) -> Steps[Merge]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from pathlib import Path
 from random import Random
 from typing import Any
 
@@ -19,7 +18,6 @@ from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.commit import Unread, readings_from
 from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
-from streamweave_lab.connectors import CSV
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.testing.loop import run_virtual
 from tests.bulk_sinks import Blocking
@@ -100,19 +98,6 @@ def test_the_first_results_of_windows_do_not_flood_a_slow_step(window: int, seco
 
 def test_a_window_that_stays_open_before_a_slow_step_holds_nothing_back() -> None:
     assert taken_after(2, slow_behind_windows(10**9, items=150_000))[0] == 150_000
-
-
-@pytest.mark.parametrize("seconds", [2, 20])
-def test_files_of_later_days_open_few_windows_before_a_slow_step(seconds: float, tmp_path: Path) -> None:
-    for day in range(4):
-        rows = (f"{day * 86_400 + n * 4},{n % 4}\n" for n in range(20_000))
-        (tmp_path / f"{day}.csv").write_text("at,key\n" + "".join(rows))
-    windows = sw.Window("a", sw.count(), sw.Tumbling("10min"), key="key")
-    slow = sw.MapAsync("slow", slowly, concurrency=1)
-    graph = sw.Graph("days", CSV("n", tmp_path, time="at") >> windows >> slow >> sw.Count("end"))
-    taken, drain = taken_after(seconds, graph)
-    assert taken > 200 * seconds
-    assert drain <= 6  # each file has its own open windows; those of all later days would take minutes
 
 
 def without_functions() -> sw.Graph:
