@@ -31,7 +31,7 @@ from streamweave_lab.cluster.board import NOTE_SECONDS
 from streamweave_lab.cluster.coordinator import handover, repairs, standby, starting
 from streamweave_lab.cluster.coordinator.config_target import ShardsTarget
 from streamweave_lab.cluster.coordinator.final_status import close_account
-from streamweave_lab.cluster.coordinator.flow_limits import credits_by_edge
+from streamweave_lab.cluster.coordinator.flow_limits import credits_by_edge, has_grown
 from streamweave_lab.cluster.coordinator.handover import Intent, LostBeginningError
 from streamweave_lab.cluster.coordinator.heartbeats import Heartbeats, Member, Workers
 from streamweave_lab.cluster.coordinator.live_status import live_status
@@ -64,6 +64,8 @@ _ROUND_SECONDS = 0.5
 _QUICK_ROUND_SECONDS = 0.03
 _LAST_ROUND_SECONDS = 0.1
 """Between rounds near the end of the input, so that the end of the run is noticed soon."""
+_MANY_ITEMS = 300_000
+"""With more on their way, the end is not near."""
 _IDLE_ROUND_SECONDS = 1.0
 _STORE_SECONDS = 2.0
 """How long to wait for the store where the run can do without it."""
@@ -347,7 +349,7 @@ class Coordinator:
             at_work = _LAST_ROUND_SECONDS if _is_near_end(self.status) else _ROUND_SECONDS
             longest = _IDLE_ROUND_SECONDS if self.roster.is_idle() else at_work
             pause = min(longest, _QUICK_ROUND_SECONDS + (self.last_round_at - self._ordered_at) / 6)
-            await self.rest(pause)
+            await self.rest(0 if has_grown(orders.credits, credits_by_edge(self.plan, self.status)) else pause)
 
     def _update_lifecycle(self) -> None:
         """Stop the run if a shard has failed; else call it running once all shards have started."""
@@ -507,7 +509,9 @@ class Coordinator:
 
 
 def _is_near_end(status: Status) -> bool:
-    """Return whether the sources have ended, or are expected to before long."""
+    """Return whether the sources have ended, or are expected to before long, and not much is on its way."""
+    if sum(edge.queued for edge in status.edges) > _MANY_ITEMS:
+        return False
     seconds_left = status.progress.seconds_left if status.progress else None
     if seconds_left is not None:
         return seconds_left < _ROUND_SECONDS

@@ -10,6 +10,7 @@ A *cheap* node is known to need only microseconds for an item, so it gets many b
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from math import inf
 
 from streamweave_lab.cluster.exchange import exchange_name
@@ -49,6 +50,11 @@ def credits_by_edge(plan: SpreadPlan, status: Status) -> dict[str, Credit]:
         return {}
     speeds = _Speeds(plan, status)
     return {exchange_name(each.edge): speeds.credit_of(each) for each in plan.exchanged}
+
+
+def has_grown(before: Mapping[str, Credit], now: Mapping[str, Credit]) -> bool:
+    """Return whether some credit has grown so much that the senders should hear of it at once."""
+    return any(now[edge].items > 10 * max(1, credit.items) for edge, credit in before.items())
 
 
 class _Speeds:

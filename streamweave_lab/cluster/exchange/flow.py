@@ -21,6 +21,7 @@ MOST_IN_FLIGHT = 400_000
 """The most items in flight. This limits the memory of a sender, however fast its receivers are."""
 FEWEST_ITEMS = 8
 """The senders of an edge begin with this many items in flight together, and may always have as many."""
+_AMPLE_ITEMS = 800_000
 _MAX_STRETCH = 8
 """A credit is 1.5 s of work. A drain must be able to finish a stretched one too."""
 
@@ -53,6 +54,11 @@ class Credit(NamedTuple):
     """None unless the receiver has windows, and their results may be the hard work."""
     read_for_each: float = 1.0
     """How many items the sources have read for each on this edge; more than 1 behind a Filter."""
+
+    @property
+    def is_ample(self) -> bool:
+        """Whether the later nodes are so quick that commits and blocks cost more than they do, and should be few."""
+        return self.results is None and self.items * self.senders >= _AMPLE_ITEMS
 
     def stretched(self, factor: float) -> Credit:
         """Return the credit for round trips of `factor` times the usual length, so that receivers stay as busy."""

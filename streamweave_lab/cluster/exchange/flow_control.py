@@ -19,8 +19,6 @@ _FLIGHT_COMMITS = 3
 """An item counts as read after a commit of its sender, one of its receiver, and at worst another of its sender."""
 _BLOCKS_IN_FLIGHT = 5
 """Only whole blocks count as read. With a single one, receivers would run out of work before their sender goes on."""
-_LARGE_CREDIT = 50_000
-"""With such a credit, one commit publishes several blocks anyway, and each costs the store a row for each receiver."""
 _SMALL_BLOCK = 64
 """The fewest items for each receiver in a block, unless a slow node sets the pace."""
 _HOP_SHARE = 0.5
@@ -177,7 +175,7 @@ class FlowControl:
         """Return how many items are gathered, for all receivers together, before they are sealed."""
         may_be_slow = self._credit.is_slow or self._credit.items < _SMALL_BLOCK
         minimum = 1 if self._route.capacity is None and may_be_slow else _SMALL_BLOCK * self._receivers
-        blocks = _BLOCKS_IN_FLIGHT if self._credit.items < _LARGE_CREDIT else 2
+        blocks = 2 if self._credit.is_ample else _BLOCKS_IN_FLIGHT
         return max(min(self._allowed(), MOST_IN_FLIGHT) // blocks, minimum)
 
     def _flight_seconds(self) -> float:
@@ -198,7 +196,12 @@ class FlowControl:
     def _in_flight(self) -> int:
         """Return how many items are unread; with a Passage, also those that are still on later edges."""
         unread = self._unread()
-        return unread if self._passage is None else max(unread, self._total_items - self._count_passed(self._passage))
+        if self._passage is None:
+            return unread
+        not_passed = self._total_items - self._count_passed(self._passage)
+        if self._credit.is_ample:  # the receivers have done most of these, and only not said so yet
+            not_passed //= 2
+        return max(unread, not_passed)
 
     def _count_passed(self, passage: Passage) -> int:
         """Return how many items have passed all edges between shards, as of the last readings."""

@@ -140,7 +140,8 @@ class TransactionalStore(OwnNames, ABC):  # OwnNames keeps a user's subclass fro
         text = write_manifest(with_tails, logs=logs)
         in_tables.write_pieces(db, logs, self._where)
         states = [(checkpoint.id, name, state.data) for name, state in with_tails.nodes.items()]
-        execute_for_rows(db, "INSERT INTO streamweave_states VALUES {}", states)
+        at_once = _ROWS_AT_ONCE if checkpoint.bytes < in_tables.LARGE_BYTES else 1  # PostgreSQL takes at most 1 GB
+        execute_for_rows(db, "INSERT INTO streamweave_states VALUES {}", states, at_once=at_once)
         self._insert_and_prune(db, checkpoint.graph, checkpoint.id, text, logs)
         return Info(checkpoint.id, checkpoint.taken_at, checkpoint.bytes, checkpoint.reason, checkpoint.epoch)
 
@@ -372,13 +373,15 @@ def _piece_reader(db: Database) -> PieceReader:
     return PieceReader(partial(in_tables.fetch_pieces, db))
 
 
-def execute_for_rows(db: Database, sql: str, rows: Sequence[Sequence[Any]], *first: Any) -> None:
+def execute_for_rows(
+    db: Database, sql: str, rows: Sequence[Sequence[Any]], *first: Any, at_once: int = _ROWS_AT_ONCE
+) -> None:
     """Execute a statement in which `{}` stands for many rows. `first` are the parameters before them.
 
     Unlike `executemany`, this does not hand the GIL to a busy event loop after each row.
     """
-    for start in range(0, len(rows), _ROWS_AT_ONCE):
-        some = rows[start : start + _ROWS_AT_ONCE]
+    for start in range(0, len(rows), at_once):
+        some = rows[start : start + at_once]
         one_row = "(" + ", ".join("?" * len(some[0])) + ")"  # such as (?, ?, ?)
         places = ", ".join([one_row] * len(some))
         db.execute(sql.format(places), [*first, *(value for row in some for value in row)])

@@ -57,7 +57,7 @@ _MANY_SECONDS = 0.2
 _BUSY_SECONDS = 1.5
 """The time between commits while the store has a backlog, and the worker has other work."""
 _LARGE_LOAD = 20_000
-"""A sender that is full, and has so many new items, does not wait for that."""
+"""A sender that cannot go on, and has so many new items, does not wait for that."""
 _SLICE_SECONDS = 0.01
 """How long a shard works at a stretch. Each change of shards pushes items and state out of the processor's cache."""
 _TOLERATED_SLOWDOWN = 4.0
@@ -83,6 +83,7 @@ class Pacer:
         self.runs: set[LocalRun] = set()
         self.contention = Contention()
         self._adapt_at = 0.0
+        self._free_at = -inf
 
     def adapt_to_machine(self) -> None:
         """Give the nodes longer turns while other processes keep this one waiting. It looks once a second."""
@@ -98,6 +99,12 @@ class Pacer:
     def is_busy(self) -> bool:
         """Whether a node waits for its turn on the event loop."""
         return any(run.core.runnable and not run.core.paused for run in self.runs)
+
+    def has_stayed_busy(self) -> bool:
+        """Return whether the worker was busy at each recent call. One look may see only another shard's commit."""
+        if not self.is_busy:
+            self._free_at = SYSTEM_CLOCK.now()
+        return SYSTEM_CLOCK.now() > self._free_at + 3 * _EARLY_SECONDS
 
     async def commit_for(self, run: LocalRun, writer: ShardWriter, outgoing: Outgoing, blocks: ShardBlocks) -> None:
         """Take the checkpoints of a shard until the task is cancelled."""
@@ -206,10 +213,11 @@ class _CommitLoop:
     def _pause_for_backlog(self) -> float:
         """Return the least time between commits. Behind a backlog, frequent ones would bring no item sooner."""
         pacer = self._pacer
-        has_load = self._outgoing.is_full and self._count_sent() >= self._sent_at_commit + _LARGE_LOAD
+        is_waiting = self._outgoing.is_full or not pacer.is_busy or all(each.finished for each in self._send_runners)
+        has_load = is_waiting and self._count_sent() >= self._sent_at_commit + _LARGE_LOAD
         if has_load or not (pacer.commits_early and pacer.reader.listing.has_backlog):
             return 0.0
-        return _BUSY_SECONDS if pacer.is_busy else COMMIT_SECONDS
+        return _BUSY_SECONDS if pacer.has_stayed_busy() else COMMIT_SECONDS
 
     def _publish_progress_if_due(self) -> None:
         """Publish the progress of the splits if no commit has lately, because other shards may be waiting for it."""
