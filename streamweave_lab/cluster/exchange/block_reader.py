@@ -44,7 +44,8 @@ _POLL_SECONDS = 0.04
 _MAX_POLL_SECONDS = 0.2
 _QUIET_SHARE = 0.02
 """The wait between polls is this share of the time since the last change, within the two limits above."""
-_BACKLOG_ITEMS = 50_000
+_BACKLOG_ITEMS = 500_000
+"""More than one sender may have in flight. A single one needs quick answers to keep its receivers busy."""
 _RETRY_SECONDS = 0.5
 _MAX_WAITING_ITEMS = 200_000
 """At most this many items wait in memory for one edge of a shard; the others stay in the database."""
