@@ -58,7 +58,7 @@ def has_grown(before: Mapping[str, Credit], now: Mapping[str, Credit]) -> bool:
 
 
 class _Speeds:
-    """What one Status says about how much the nodes can take."""
+    """Estimates from one Status how many items each node can take."""
 
     def __init__(self, plan: SpreadPlan, status: Status) -> None:
         self._plan = plan
