@@ -210,10 +210,14 @@ def _tune(core: Opened, config: Any) -> None:
     """Give the nodes their tuning before they open, because `opened` and `restore` may read the arguments."""
     tuning = tuning_of(config)
     follow_lags(core.runners, tuning)
-    for name, arguments in tuning.items():
-        if name in core.by_name:  # a shard has only some of the nodes
-            core.opening = name
-            core.by_name[name].take_tuning(arguments)
+    for name, runner in core.by_name.items():
+        core.opening = name
+        arguments = tuning.get(name, {})
+        if runner.open and runner.changes_for(arguments):  # it was opened before the earlier run's values were known
+            if runner.index not in core.sinks:  # a sink holds nothing yet, and might write its results as it closes
+                runner.close()
+            runner.open = False
+        runner.take_tuning(arguments)
 
 
 def _open(core: Opened, runner: NodeRunner) -> None:

@@ -14,6 +14,9 @@ import pytest
 from pydantic import SecretStr, Strict, model_validator
 
 import streamweave_lab as sw
+from streamweave_lab.config.model import NoSettings
+from streamweave_lab.engine.reconfigure.lasting import Carried
+from streamweave_lab.engine.replacing.replace_run import NotKnownYetError, Replacing
 from streamweave_lab.engine.resuming import describe_changes
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.ops.config.journal import Journal
@@ -360,3 +363,40 @@ def test_a_run_on_shards_has_a_trace():
     valid = sw.Filter("valid", sw.col("n") > sw.setting("least", 0))
     graph = sw.Graph("sharded", sw.Replay("rows", [{"n": 1}]) >> valid >> sw.Count("all"))
     assert "filtered" in str(graph.run_to_end(graph.config_class(least=3), shards=2).trace().follow({"n": 1}))
+
+
+class Pooled(sw.MapAsync):
+    pool = None
+
+    def opened(self):
+        super().opened()
+        assert self.pool is None
+        self.pool = self.concurrency
+
+    def closed(self):
+        self.pool = None
+
+
+@pytest.mark.parametrize(("at_the_trial", "in_the_end"), [("locked", 16), (8, 16), (8, None)])
+@in_virtual_time
+async def test_a_node_is_open_with_the_last_tuning_whatever_the_trial_has_seen(at_the_trial, in_the_end, monkeypatch):
+    graph = sw.Graph(
+        "shop", sw.Replay("rows", range(500), every=0.1) >> Pooled("tax", slow, concurrency=4) >> sw.Count("n")
+    )
+    store = sw.FolderStore("state")
+    earlier = graph.start(store=store)
+    await earlier.started()
+    if in_the_end:
+        await earlier.tune("tax", concurrency=in_the_end)
+    try_resume = Replacing._try_resume
+
+    def outdated(replacing):
+        if at_the_trial == "locked":
+            raise NotKnownYetError
+        config = NoSettings().changed(**{"tune.tax.concurrency": at_the_trial})
+        return replace(try_resume(replacing), carried=Carried(config))
+
+    monkeypatch.setattr(Replacing, "_try_resume", outdated)
+    run = graph.start(store=store, resume=True)
+    await run.started()
+    assert run["tax"].pool == run["tax"].concurrency == (in_the_end or 4)
