@@ -17,7 +17,14 @@ from math import inf
 from typing import Any
 
 from streamweave_lab.graph.drawing.shape import split_port
-from streamweave_lab.status.diagnosis.bottleneck import Bottleneck, EdgeUse, NodeUse, bottleneck_fields, find_bottleneck
+from streamweave_lab.status.diagnosis.bottleneck import (
+    Bottleneck,
+    EdgeUse,
+    NodeUse,
+    bottleneck_fields,
+    find_bottleneck,
+    with_downstream,
+)
 from streamweave_lab.status.diagnosis.causes import trouble_of
 from streamweave_lab.status.diagnosis.in_flight import Workload, gain_of, work_ahead
 from streamweave_lab.status.diagnosis.standstill import LOSING, SILENT_SECONDS, first_of, quiet_split, silent_splits
@@ -27,7 +34,7 @@ from streamweave_lab.status.shards.splits import has_items, holding_split
 _MOST = 0.5
 """From this share of the time on, a node counts as busy, and an edge as blocked."""
 _LEAST_SHARE = 1 / 3
-"""The exchange between shards must take at least this share of the time to count as the bottleneck."""
+"""The exchange between shards, or a node behind it, counts as the bottleneck from this share of the time on."""
 _SLOW_EXCHANGE = (
     "the exchange between shards takes more time than any node; send fewer items and fields on this edge, "
     "use fewer shards= or one loop, and check that the store is quick and the machines have processor time to spare"
@@ -105,7 +112,8 @@ def diagnosis_of(
     loop_load = loads.on_busiest_loop(part for status in shards for part in status.nodes)  # with the hidden nodes
     bottleneck = find_bottleneck(node_uses, edge_uses, loop_load, unreachable, hanging)
     exchanges = {edge: waits[send] + (loads.of(send) or 0.0) for send, edge in sends.items() if send in waits}
-    if bottleneck and exchanges and not held and _is_exchange_slowest(nodes, loads):
+    behind = with_downstream({edge.receiver for edge in edges if edge.name in exchanges}, node_uses, edge_uses)
+    if bottleneck and exchanges and not held and _is_exchange_slowest(nodes, loads, behind):
         bottleneck = Bottleneck(None, max(exchanges, key=exchanges.__getitem__), _SLOW_EXCHANGE)
     sources = {each.name: each for each in nodes if each.role == "source"}
     lowest = _lowest_frontier(sources, shards)
@@ -117,15 +125,17 @@ def diagnosis_of(
     }
 
 
-def _is_exchange_slowest(nodes: Sequence[NodeStatus], loads: Loads) -> bool:
+def _is_exchange_slowest(nodes: Sequence[NodeStatus], loads: Loads, behind: Sequence[NodeUse]) -> bool:
     """Return whether the nodes have work and are well, but leave more time unused than the busiest of them takes.
 
     That time goes to sending, encoding and committing, or to waiting for these. Not all of it can be measured.
+    A slow node `behind` an exchange sets the pace even while it waits, because its speed limits the items in flight.
     """
     unused = 1 - loads.on_busiest_loop(nodes)
     return (
         unused >= _LEAST_SHARE
         and all((node.load or 0.0) < min(unused, _MOST) for node in nodes)
+        and all(node.load < _LEAST_SHARE for node in behind)
         and any((node.occupied or 0.0) >= _MOST for node in nodes)
         and not any(map(trouble_of, nodes))
     )

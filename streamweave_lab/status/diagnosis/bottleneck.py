@@ -104,7 +104,7 @@ def _find_by_load(nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load:
     # edge alone must reach the threshold.
     counted = blocked if loop_always_has_work else blocked[:1]
     if sum(edge.waited for edge in counted) >= _MOSTLY:
-        node = _busiest(_with_downstream({edge.receiver for edge in blocked}, nodes, edges))
+        node = _busiest(with_downstream({edge.receiver for edge in blocked}, nodes, edges))
         if node.load >= _OFTEN:
             return _describe(node, edges)
         # No node there is busy, so the receiver does not take its items, as when it waits to restart.
@@ -131,7 +131,7 @@ def _blocked_at_their_cause(edges: Sequence[EdgeUse]) -> list[EdgeUse]:
     return sorted(blocked, key=lambda edge: -edge.waited)
 
 
-def _with_downstream(names: set[str], nodes: Sequence[NodeUse], edges: Sequence[EdgeUse]) -> list[NodeUse]:
+def with_downstream(names: set[str], nodes: Sequence[NodeUse], edges: Sequence[EdgeUse]) -> list[NodeUse]:
     """Return the nodes in `names` and all after them. One pass suffices, because `nodes` are in topological order."""
     receivers: dict[str, list[str]] = {}
     for edge in edges:
