@@ -80,6 +80,7 @@ NOT_COMPARED = {
     "test_the_comparison_notices_other_rows_in_a_file",  # its rows differ on purpose
     # Outside the package, the private names of its sinks have other meanings, so their files cannot be copied.
     "test_subclasses_that_use_every_later_name_work_like_their_bases",
+    "test_a_file_that_may_not_be_written_or_read",  # it replaces os.open, which the comparison needs
     # A Queue is refused on shards.
     "test_a_queue_gives_the_same_timers",
     "test_a_closed_queue_runs_to_its_end_and_an_open_one_is_refused",
