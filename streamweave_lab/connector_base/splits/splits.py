@@ -330,6 +330,7 @@ class Splits:
         peers = self.read_peer_progress()
         self._lowest_peer_key = peers.low
         if not self.limits_lead:
+            self._lead_over_peers.max_items = self._longest_lead  # an earlier limit would keep merges small
             return inf
         max_items, latest_key = (inf, inf) if self.lead_limits is None else self.lead_limits(peers.low)
         if max(self.high, peers.high) < latest_key:  # event time gets there only with the next item, however far it is
