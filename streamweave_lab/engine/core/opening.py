@@ -221,6 +221,7 @@ def _tune(core: Opened, config: Any) -> None:
 
 
 def _open(core: Opened, runner: NodeRunner) -> None:
+    runner.is_cancelled = False  # it may have been closed while the run waited for an earlier one
     runner.own_state.begin()
     if not runner.open:
         core.opening = runner.node.name

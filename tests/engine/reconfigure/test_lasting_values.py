@@ -9,6 +9,7 @@ from decimal import Decimal
 from functools import wraps
 from pathlib import Path
 from typing import Annotated, ClassVar
+from unittest.mock import Mock
 
 import pytest
 from pydantic import SecretStr, Strict, model_validator
@@ -16,6 +17,7 @@ from pydantic import SecretStr, Strict, model_validator
 import streamweave_lab as sw
 from streamweave_lab.config.model import NoSettings
 from streamweave_lab.engine.reconfigure.lasting import Carried
+from streamweave_lab.engine.replacing.hand_over import HandOver
 from streamweave_lab.engine.replacing.replace_run import NotKnownYetError, Replacing
 from streamweave_lab.engine.resuming import describe_changes
 from streamweave_lab.errors import StreamweaveError
@@ -400,3 +402,23 @@ async def test_a_node_is_open_with_the_last_tuning_whatever_the_trial_has_seen(a
     run = graph.start(store=store, resume=True)
     await run.started()
     assert run["tax"].pool == run["tax"].concurrency == (in_the_end or 4)
+    await asyncio.wait_for(run.done(), 100)
+    assert run["n"].count == 500
+
+
+def test_a_queue_that_is_opened_again_for_its_tuning_loses_nothing(monkeypatch):
+    queue = sw.Queue("numbers", time=float)
+    graph = sw.Graph("shop", queue >> sw.Collect("out"))
+
+    async def main():
+        earlier = graph.start()
+        assert (await earlier.tune("numbers", lag=7)).applied
+        monkeypatch.setattr(HandOver, "_try_resume", Mock(side_effect=NotKnownYetError))
+        run = graph.start(resume=True)
+        for number in range(2000):
+            await queue.put(number)
+            await asyncio.sleep(0)
+        await run.drain()
+        assert (run["numbers"].lag, run["out"].items) == (7, list(range(2000)))
+
+    asyncio.run(main())

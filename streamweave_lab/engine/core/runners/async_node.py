@@ -106,7 +106,6 @@ class AsyncRunner(NodeRunner):
         """The most entries in `slots`."""
         self._waits_for_barrier = False
         """Whether a barrier waits in `slots`, so that nothing more is taken in."""
-        self._cancelled = False
         self._calls_done = 0
         self._longest_call = 0.0
         """The seconds of the longest call that has ended."""
@@ -350,7 +349,7 @@ class AsyncRunner(NodeRunner):
     def cancel(self) -> None:
         """End the workers. What they had in flight still counts in `holds`."""
         super().cancel()
-        self._cancelled = True
+        self.is_cancelled = True
         self.calls.stop()
         workers, self.workers = self.workers, []  # the traceback of an ended task's error keeps the run alive
         self.core.clean_ups.end(self.node.name, workers)
@@ -369,7 +368,7 @@ class AsyncRunner(NodeRunner):
         loop = asyncio.get_running_loop()
         worker: Any = asyncio.current_task()
         self.core.clean_ups.begin_task(self.node.name)
-        while not self._cancelled:
+        while not self.is_cancelled:
             if self._worker_count > self.slot_count:  # `concurrency` was lowered
                 self._worker_count -= 1
                 self.workers.remove(worker)
@@ -392,7 +391,7 @@ class AsyncRunner(NodeRunner):
             try:
                 result = await work(slot.item)
             except asyncio.CancelledError as error:
-                if self._cancelled:
+                if self.is_cancelled:
                     raise
                 own_cancellations = 1 if slot.is_timed_out else 0
                 # A timeout cancels the worker once. Any further cancellation has come from elsewhere.
@@ -453,7 +452,7 @@ class AsyncRunner(NodeRunner):
 
     def _give_up(self, slot: _Slot, failure: BaseException | None) -> None:
         """Fail an item that has timed out, and replace its worker. The traceback of `failure` shows where it waited."""
-        if not self._cancelled:
+        if not self.is_cancelled:
             slot.error = self.node._timeout_error(slot.timeout)
             slot.error.__cause__ = failure
             self._end_call(slot)
@@ -462,7 +461,7 @@ class AsyncRunner(NodeRunner):
 
     def _report_if_ended(self, error: BaseException) -> None:
         """Report the error of a cancelled call, whose item cannot leave by the port `error` any more."""
-        if self._cancelled:
+        if self.is_cancelled:
             self.core.clean_ups.failed(self.node.name, error)
 
     def _worker_ended(self, worker: asyncio.Task[None]) -> None:

@@ -197,6 +197,8 @@ class RunnerBase:
         """Whether event times may be `BehindTime`s: floats that carry the watermark which their item was behind."""
 
         # Life cycle
+        self.is_cancelled = False
+        """Whether the workers of an async node were cancelled, so that they must begin no further call."""
         self.open = False
         self.finished = False
         """Whether the node has sent its last barrier. It has `ended` once none of its output waits for room."""

@@ -211,7 +211,7 @@ class WorkersRunner(AsyncRunner):
 
     def _dispatch(self) -> None:
         """Give waiting slots to the workers that have room for a batch."""
-        while self.todo and not self.core.paused and not self._cancelled:
+        while self.todo and not self.core.paused and not self.is_cancelled:
             queue = min(self.queues, key=lambda queue: queue.batch_count)
             if queue.batch_count >= self._batches_at_once:
                 return
