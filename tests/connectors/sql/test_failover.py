@@ -161,7 +161,10 @@ def test_shards_write_rows_again_whose_commits_have_survived(server, site, url):
 def test_shards_report_at_their_end_the_lost_rows_that_they_no_longer_have(server, site, url, monkeypatch):
     monkeypatch.setattr(recent_writes, "MAX_BYTES", 10)
     tables = Tables(site, url)
-    run = lose_work(server, tables, tables.start(2))
+    run = tables.work(tables.start(2))
+    server.let_replica_lag()
+    tables.work(run)  # a checkpoint would not do: shards write after it, and unwritten rows cannot be lost
+    server.fail_over()
     ask(run, "drain")
     assert all(sink.table in " ".join(said(run, "sink.file_changed")) for sink in tables.sinks())
 
