@@ -62,6 +62,16 @@ class Deployment:
     """Whether the configuration has a LogSettings section, which then decides about the log."""
     sink_files: Mapping[str, Path] = field(default_factory=dict)
     """The files that sinks write, by the sink's name."""
+    inputs: Mapping[Path, str] = field(default_factory=dict)
+    """Who reads each file, folder or pattern that no bundle brings along. A path may be relative."""
+    variables: Mapping[str, bool] = field(default_factory=dict)
+    """The environment variables that the user's code reads, and whether the service must have each."""
+    bundle: Path | None = None
+    """The folder that `bundle` has written, if the graph is in one. The service must start in a copy of it."""
+    extras: tuple[str, ...] = ()
+    """The extras of this package that the bundle installs."""
+    python: str = ""
+    """The version of Python for which the bundle's requirements are pinned, such as "3.11"."""
 
     def notes(self, *, to_end: bool = False) -> Iterator[str]:
         """Yield a sentence for each default that may be wrong for this graph. `to_end` is as in `arguments`."""

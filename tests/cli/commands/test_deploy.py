@@ -8,7 +8,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from streamweave_lab.cli.commands import deploy as deploy_module
+from streamweave_lab.cli.commands.deploy import systemd as deploy_module
 from streamweave_lab.cli.commands.run import run as run_command
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import main

@@ -1,4 +1,4 @@
-"""The commands and the pod in docs/operate/deployment.md, applied to the files that `deploy` writes."""
+"""The commands and the pod in the pages on systemd and Kubernetes, applied to the files that `deploy` writes."""
 
 import re
 import subprocess
@@ -17,7 +17,9 @@ with warnings.catch_warnings():
     warnings.simplefilter("ignore")
     import kubernetes_validate
 
-PAGE = (Path(__file__).parents[3] / "docs/operate/deployment.md").read_text()
+PAGE = "".join(
+    (Path(__file__).parents[3] / f"docs/operate/{name}.md").read_text() for name in ("systemd", "kubernetes")
+)
 
 
 def blocks(kind):

@@ -51,7 +51,7 @@ def cluster_files(options: PodOptions, cluster: Cluster) -> dict[str, str]:
             _autoscaler(options, workers, cluster),
             [
                 "An adapter must provide these metrics: prometheus-adapter.",
-                "Its rules are in docs/operate/deployment.md.",
+                "Its rules are in docs/operate/kubernetes.md.",
                 "While one of them is missing, workers may be added, but none is removed.",
             ],
         )

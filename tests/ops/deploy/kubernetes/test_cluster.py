@@ -27,7 +27,7 @@ with warnings.catch_warnings():
     import kubernetes_validate
 
 IMAGE = "registry.example/plant:1.4.0"
-PAGE = Path(__file__).parents[4] / "docs/operate/deployment.md"
+PAGE = Path(__file__).parents[4] / "docs/operate/kubernetes.md"
 
 
 def written(folder, cluster: Cluster | None = None, **times: float):
