@@ -32,6 +32,7 @@ from streamweave_lab.cli.options import (
 )
 from streamweave_lab.cli.output import say
 from streamweave_lab.errors import ConfigError
+from streamweave_lab.ops.logs.journal import for_journal
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -172,9 +173,10 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
     # Another SIGINT or SIGTERM must not change the exit code, which says how the run ended.
     for number in ENDING:
         atexit.register(signal.signal, number, signal.SIG_IGN)
+    code = exit_code(ended_run.status(), to_end=options["to_end"])
     if not console.quiet:
-        say(sentence(ended_run.status()), err=True)
-    sys.exit(exit_code(ended_run.status(), to_end=options["to_end"]))
+        say(for_journal(sentence(ended_run.status()), "error" if code else "info"), err=True)
+    sys.exit(code)
 
 
 def _drain_warning(graph: Graph, options: dict[str, Any]) -> str:

@@ -31,6 +31,7 @@ from streamweave_lab.engine.events.event_log import observe_all
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.ops.logs.journal import for_journal
 from streamweave_lab.ops.systemd import notifying, starting
 from streamweave_lab.showing import printable
 from streamweave_lab.state.outages import impatiently
@@ -274,7 +275,7 @@ def _printing_events(name: str, say: Callable[[str], None], *, prints_start: boo
         if run == name and event.event == "run.started" and prints_start:
             say(f"{name}: {event.message}")  # it says from which checkpoint, or on how many shards
         elif run == name and _is_printed(event):
-            say(_event_line(event))
+            say(for_journal(_event_line(event), event.level))
 
     stop = observe_all(observer)
     try:

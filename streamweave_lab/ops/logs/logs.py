@@ -12,6 +12,7 @@ from __future__ import annotations
 import atexit
 import json
 import os
+import sys
 from collections.abc import Mapping
 from contextlib import suppress
 from threading import Lock
@@ -24,6 +25,7 @@ from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.events.event_log import observe_all
 from streamweave_lab.engine.registry import runs
 from streamweave_lab.errors import ConfigError
+from streamweave_lab.ops.logs.journal import for_journal
 from streamweave_lab.ops.logs.records import PROFILES, Record, RepeatLimiter, current_trace, fields
 from streamweave_lab.ops.logs.settings import (
     LEVELS,
@@ -214,8 +216,8 @@ class Log:
     # --- On the writer's thread ---
 
     def _write(self, record: Record) -> None:
-        line = self._rename_fields(fields(record, items=self._writes_items))
-        self._sink.write(json.dumps(line, default=repr))
+        line = json.dumps(self._rename_fields(fields(record, items=self._writes_items)), default=repr)
+        self._sink.write(for_journal(line, record.event.level) if self.sink is sys.stderr else line)
 
     def _write_due(self) -> None:
         """Write events that were held back and have not come again for a while."""

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
+from streamweave_lab.ops.logs.journal import for_journal
 from streamweave_lab.showing import printable
 from streamweave_lab.state.file_errors import explain_errors
 from streamweave_lab.state.system_files import is_file_at
@@ -213,4 +214,4 @@ def write_to_stderr(sentence: str) -> None:
             _, writable, _ = select.select([], [file], [], 0)
             if not writable:
                 return
-        os.write(file, f"streamweave_lab: {printable(sentence)}\n".encode())
+        os.write(file, for_journal(f"streamweave_lab: {printable(sentence)}\n", "warning").encode())

@@ -186,4 +186,4 @@ def _build(folder: Path) -> None:
 
 
 if __name__ == "__main__":
-    print(image())
+    image()
