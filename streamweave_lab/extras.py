@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from streamweave_lab.errors import MissingExtraError
 
 MODULES: dict[str, tuple[str, ...]] = {
-    "cli": ("click", "rich", "yaml"),
+    "cli": ("click", "packaging", "rich", "tomlkit", "yaml"),
     "cluster": ("distributed",),
     "console": ("anywidget", "bokeh", "ipywidgets", "orjson", "traitlets"),
     "files": ("aiohttp", "backports.zstd", "fsspec"),
@@ -36,6 +36,9 @@ MODULES: dict[str, tuple[str, ...]] = {
 }
 """The modules that each extra installs."""
 
+ASKED_FOR: set[str] = set()
+"""The extras that this process has needed. The command `bundle` learns from it what a graph needs."""
+
 
 @contextmanager
 def needing(feature: str, extra: str) -> Iterator[None]:
@@ -45,6 +48,7 @@ def needing(feature: str, extra: str) -> Iterator[None]:
 
     Raises: MissingExtraError if a package of `extra` is not installed.
     """
+    ASKED_FOR.add(extra)
     try:
         yield
     except ModuleNotFoundError as error:

@@ -20,7 +20,7 @@ import os
 import pkgutil
 import sys
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -31,9 +31,13 @@ from streamweave_lab.cli.find_config_class import (
     classes_in,
     required_class,
 )
+from streamweave_lab.cli.notebook.excerpt import Excerpt
+from streamweave_lab.cli.notebook.texts import module_text, warnings_about
+from streamweave_lab.cli.output import say
 from streamweave_lab.cli.service.early_signals import EndedBySignal
 from streamweave_lab.config.asked_class import annotated_class
 from streamweave_lab.config.model import Config
+from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.connector_base.checks import skipping_file_checks
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
@@ -84,6 +88,13 @@ class Target:
     module: ModuleType
     value: Any
     """The Graph, or the function."""
+    excerpt: Excerpt | None = None
+    """The statements that have run, if the module is a notebook."""
+
+    @property
+    def source(self) -> str:
+        """The text of the module."""
+        return module_text(self.excerpt, Secrets()) if self.excerpt else inspect.getsource(self.module)
 
     def graph(self, config: Config | None = None) -> Graph:
         """Return the graph. A function is called, with `config` if it takes one. Raises: LoadError."""
@@ -121,16 +132,23 @@ class Target:
         return class_of_graph(self.graph(), self.module, file)
 
 
-def load(text: str, config_class: str | None = None) -> Target:
+def print_warning(text: str) -> None:
+    """Print a warning on stderr."""
+    say(f"warning: {text}", err=True)
+
+
+def load(text: str, config_class: str | None = None, warn: Callable[[str], object] = print_warning) -> Target:
     """Import the code that `text` names, and find the graph in it.
 
     `config_class` is the value of --config-class. Only the needed statements of a notebook run, and these must
-    include the ones that define this class. Raises: LoadError.
+    include the ones that define this class. `warn` is told of the others. Raises: LoadError.
     """
     spec = Spec.parse(text)
     extra_names = [config_class] if config_class and config_class.isidentifier() else []
-    module = _module_of(spec, *extra_names)
-    return Target(spec, module, _find_graph(spec, module))
+    module, excerpt = _module_of(spec, warn, *extra_names)
+    if excerpt:
+        spec = replace(spec, name=excerpt.name)
+    return Target(spec, module, _find_graph(spec, module), excerpt)
 
 
 def _find_graph(spec: Spec, module: ModuleType) -> Any:
@@ -212,7 +230,7 @@ def _error_text(error: BaseException) -> str:
     return text if isinstance(error, StreamweaveError) else f"{type(error).__name__}: {text}"
 
 
-def _module_of(spec: Spec, *extra_names: str) -> ModuleType:
+def _module_of(spec: Spec, warn: Callable[[str], object], *extra_names: str) -> tuple[ModuleType, Excerpt | None]:
     """Import the module of `spec`. Of a notebook, run only the statements that the graph and `extra_names` need.
 
     The code prints to stderr meanwhile, so that stdout has only the result of the command. Raises: LoadError.
@@ -221,18 +239,19 @@ def _module_of(spec: Spec, *extra_names: str) -> ModuleType:
         sys.path.insert(0, str(Path.cwd()))
     with blame_user_code(spec), contextlib.redirect_stdout(sys.stderr):
         if spec.path is None:
-            return _import_module(spec)
+            return _import_module(spec), None
         if spec.path.is_dir():  # the hint looks for a likely file inside it
             raise LoadError(f"{spec.place} is a folder, not a file; {_similar_files(spec.path / 'graph.py')}")
         if not spec.path.is_file():
             raise LoadError(f"there is no file {spec.place}; {_similar_files(spec.path)}")
+        if (folder := str(spec.path.resolve().parent)) not in sys.path:
+            sys.path.insert(0, folder)
         if spec.path.suffix != ".ipynb":
-            return _import_file(spec.path)
-        if not spec.name:
-            raise LoadError(f"say which graph of the notebook: {spec.place}:NAME")
-        from streamweave_lab.cli.load_notebook import run_statements_for
-
-        return run_statements_for(spec.path, spec.name, *extra_names)
+            return _import_file(spec.path), None
+        excerpt = Excerpt(spec.path, spec.name, *extra_names)
+        for warning in warnings_about(excerpt):
+            warn(warning)
+        return excerpt.run(), excerpt
 
 
 def _import_module(spec: Spec) -> ModuleType:
@@ -247,9 +266,6 @@ def _import_module(spec: Spec) -> ModuleType:
 
 def _import_file(path: Path) -> ModuleType:
     """Import a file under its own name, so that another process can read state that contains its classes."""
-    folder = str(path.resolve().parent)
-    if folder not in sys.path:
-        sys.path.insert(0, folder)
     can_use_own_name = path.stem.isidentifier() and path.stem not in sys.modules
     name = path.stem if can_use_own_name else f"file_{path.stem}"
     import_spec = importlib.util.spec_from_file_location(name, path)
@@ -290,7 +306,7 @@ def _named_class(module: ModuleType, named: str) -> type[Config]:
     """Return the class `named`, either of `module` or written as "module:Class". Raises: LoadError."""
     if ":" in named:
         spec = Spec.parse(named)
-        module, named = _module_of(spec), spec.name
+        module, named = _module_of(spec, print_warning)[0], spec.name
     found = getattr(module, named, None)
     if not isinstance(found, type) or not issubclass(found, Config):
         raise LoadError(f"{module.__name__} has no Config class {named!r}; {suggest(named, classes_in(module))}")

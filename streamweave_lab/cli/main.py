@@ -119,6 +119,7 @@ COMMANDS = {
     "cluster": Entry(f"{PACKAGE}.cluster:cluster", "Look at a graph on several workers while none of them answers."),
     "config": Entry(f"{PACKAGE}.config:config", "Show, set, compare and roll back configurations."),
     "runbook": Entry(f"{PACKAGE}.runbook:runbook", "List the runbooks, or open the one for an alert."),
+    "bundle": Entry(f"{PACKAGE}.bundle:bundle", "Write a folder that runs a graph on another machine."),
     "deploy": Entry(f"{PACKAGE}.deploy.command:deploy", "Write files for Kubernetes, systemd or Prometheus."),
 }
 """Where each command is, in the order in which `--help` lists them."""

@@ -206,7 +206,7 @@ def test_of_a_notebook_those_statements_run_that_the_graph_is_made_of(folder: Pa
     graph = load(f"{path}:graph").graph()
     assert [each.name for each in folder.iterdir()] == ["lab.ipynb"]
     assert graph.run_to_end()["n"].count == 3
-    assert refused(path) == wording("which graph of the notebook")
+    assert load(path).graph().name == "g"
     assert refused(f"{path}:grph") == wording("no grph in the notebook")
 
 

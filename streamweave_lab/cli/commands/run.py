@@ -88,7 +88,7 @@ try again (with --to-end also: ended before its sources); 78 bad configuration."
     epilog=EPILOG,
     help=f"""Run a graph until its sources end or a signal ends it.
 
-{SPEC} Of a notebook, only the statements that make the graph are run.
+{SPEC} Of a notebook, only the statements that make the graph are run, and a warning names the others.
 
 Everything is checked first. Ctrl-C or SIGTERM drains the run: it finishes the items it has and closes windows. With
 --on-term suspend, SIGTERM saves them in a checkpoint instead, and the next run with the same --checkpoint continues
@@ -101,6 +101,7 @@ from there. A second signal stops the run at once. SIGHUP reloads the configurat
 def run(spec: str, file: Path | None, config_class: str | None, **options: Any) -> None:
     """Run a graph."""  # `--help` shows the text above, because click would reflow this one
     check_options(options)
+    from streamweave_lab.cli.bundle.folder import working_in
     from streamweave_lab.cli.exit_codes import exit_code, sentence
     from streamweave_lab.cli.load_graph import load
     from streamweave_lab.cli.service.service import Headless
@@ -114,10 +115,16 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
 
     with ExitStack() as cleanup, ExitStack() as loading:
         loading.enter_context(starting())  # asks systemd for more time, until `loading` is closed
+        kept: list[str] = []
+        if options["work_in"]:
+            file = file and file.absolute()
+            kept = cleanup.enter_context(working_in(options["work_in"], Path.cwd()))
         # Leaves a trace in the log and the store, in case this process ends before its run begins.
         records = bool(record_argument(options)) and not options["standby"]  # the record describes the leader
         notes = cleanup.enter_context(StartNotes(options["checkpoint"], records=records))
-        target = load(spec, config_class)
+        for warning in kept:
+            notes.warn(warning)
+        target = load(spec, config_class, notes.warn)
         store = None
         if options["checkpoint"] is not None:
             if resume_from(options):

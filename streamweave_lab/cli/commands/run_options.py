@@ -55,6 +55,12 @@ run_options = stacked(
         help="Start from the beginning. Old checkpoints stay until --keep newer ones replace them.",
     ),
     click.option("--allow-changed", is_flag=True, help="Resume even if nodes with state were added or removed."),
+    click.option(
+        "--work-in",
+        type=click.Path(path_type=Path, file_okay=False),
+        help="For a bundle in the current folder: copy its data into this folder, and let the graph work there. "
+        "Relative paths of other options, except --config, begin there too.",
+    ),
     address_option("Serve probes, metrics and controls over HTTP here; port 0: any free port."),
     click.option(
         "--token-file",

@@ -17,6 +17,7 @@ from threading import Thread
 from typing import Any, Self
 
 from streamweave_lab.cli.errors import as_cli_options
+from streamweave_lab.cli.load_graph import print_warning
 from streamweave_lab.cli.service.early_signals import EndedBySignal
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
@@ -63,6 +64,11 @@ class StartNotes:
         self._update_note(StartNote.begin)
         self._stop_observing = observe_all(self._on_event)
         return self
+
+    def warn(self, message: str) -> None:
+        """Give a warning about the graph's files: in the log, or else on stderr."""
+        if not self._log("run.incomplete", "warning", message):
+            print_warning(message)
 
     def loaded(self, graph: str, config: Config | None) -> None:
         """Note the graph, and its configuration, which may turn the log on. Call this before the log is opened."""

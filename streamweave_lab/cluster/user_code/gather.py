@@ -89,7 +89,7 @@ def pack_with_code(value: object, graph: Graph) -> tuple[bytes, UserCode]:
     buffer = BytesIO()
     RecordingPickler(buffer).dump(value)
     installed = {name: digest for name in _packages_of_nodes(graph) if (digest := digest_of(name))}
-    return buffer.getvalue(), UserCode(_read_user_modules(module_names), installed, own_sources(files))
+    return buffer.getvalue(), UserCode(read_user_modules(module_names), installed, own_sources(files))
 
 
 def _is_placeholder(field: object) -> bool:
@@ -124,7 +124,7 @@ def _packages_of_nodes(graph: Graph) -> set[str]:
     return {name.partition(".")[0] for name in modules} - _NEVER_SENT
 
 
-def _read_user_modules(names: Iterable[str]) -> dict[str, SentModule]:
+def read_user_modules(names: Iterable[str]) -> dict[str, SentModule]:
     """Return those of the modules that are the user's, with their packages and everything that they import."""
     modules: dict[str, SentModule] = {}
     waiting, seen = [*names], set[str]()
@@ -140,7 +140,7 @@ def _read_user_modules(names: Iterable[str]) -> dict[str, SentModule]:
             with suppress(OSError):  # such as a file in an archive, which the worker must have itself
                 text = Path(file).read_bytes()
                 modules[name] = SentModule(text, file, folders)
-                waiting += _imports_of_file(text, parent if folders is None else name)
+                waiting += imports_of_file(text, parent if folders is None else name)
     for name in tuple(modules):  # add the parent packages that have no text to send
         parent = name.rpartition(".")[0]
         while parent and parent not in modules:
@@ -180,7 +180,8 @@ def _compile(text: bytes) -> CodeType | None:
 
 
 @lru_cache(1024)
-def _imports_of_file(text: bytes, package: str) -> tuple[str, ...]:
+def imports_of_file(text: bytes, package: str) -> tuple[str, ...]:
+    """Return every name that a module of `package` may import. Some are members, not modules."""
     code = _compile(text)
     return () if code is None else tuple(_imported_names(code, package))
 

@@ -24,6 +24,7 @@ from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.cut_short import cut_short_by_drain, is_known_to_end
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.walks import sources_before
 from streamweave_lab.ops.deploy.config_file import ConfigFile
 from streamweave_lab.ops.deploy.shutdown import ShutdownTimes
 from streamweave_lab.ops.logs.settings import VARIABLE, LogSettings
@@ -89,6 +90,7 @@ class Deployment:
             f"{node} writes {path}, but the service can write only in {folder}; use a full path in that folder"
             for node, path in self.sink_files.items()
             if path.parent != Path(folder)
+            if not self.bundle or path.is_absolute() or ".." in path.parts  # a bundle works inside `folder`
         ]
 
     @property
@@ -117,6 +119,8 @@ class Deployment:
         arguments = ["run", self.target, "--serve", address]
         if state:
             arguments += ["--checkpoint", f"{state}/{store}"]
+        if state and self.bundle:
+            arguments += ["--work-in", f"{state}/files"]
         arguments += ["--drain-timeout", f"{self.shutdown.drain:g}"]
         if to_end:
             arguments += ["--to-end", "--on-term", "suspend"]
@@ -190,6 +194,16 @@ def deployment_of(
         has_log_section=config_class is not None and _has_log_section(config_class),
         sink_files={node.name: file for node in graph if (file := facts_of(node).file)},
     )
+
+
+def endless_collects(graph: Graph) -> Iterator[str]:
+    """Yield a warning for each sink that keeps all items of a source that may never end."""
+    for sink in (node.name for node in graph if facts_of(node).keeps == "all"):
+        if endless := [source.name for source in sources_before(graph, sink) if not source._is_known_to_end()]:
+            yield (
+                f"{sink} is a Collect, and {', '.join(endless)} may never end, so the service's memory and checkpoints "
+                f"grow without limit; use Latest, Count, or a sink that writes a file or table"
+            )
 
 
 def raise_problems(name: str, problems: Sequence[str | None]) -> None:

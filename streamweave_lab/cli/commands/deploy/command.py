@@ -12,6 +12,7 @@ import click
 
 from streamweave_lab.cli.commands.deploy.common import (
     advise,
+    opened,
     target_options,
     with_placeholders,
     write,
@@ -58,10 +59,10 @@ def prometheus(target: str, folder: Path, targets: tuple[str, ...], **options: A
     """Write a scrape configuration and alert rules."""
     from streamweave_lab.ops.deploy.alerts import scrape_files
 
-    class_name = options["config_class"]
-    loaded = load(target, class_name)
-    config_type = loaded.config_class(class_name) if loaded.takes_config else None
-    graph = loaded.graph(with_placeholders(config_type, options["settings"]))
+    with opened(target, options["settings"], options["config_class"]) as (spec, path, manifest):
+        loaded = load(spec, manifest.config_class)
+        config_type = loaded.config_class(manifest.config_class) if loaded.takes_config else None
+        graph = loaded.graph(with_placeholders(config_type, path))
     deployment = deployment_of(graph, target, name=options["name"], port=options["port"])
     write(folder, scrape_files(deployment, targets, options["interval"], options["runbooks"]))
     advise(f"check with: promtool check config {folder / 'prometheus.yml'}")

@@ -5,12 +5,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 import click
 
+from streamweave_lab.cli.bundle.data import files_at
+from streamweave_lab.cli.bundle.folder import CONFIG, MANIFEST, TARGET, Manifest, read_manifest, working_in
+from streamweave_lab.cli.bundle.uses import Uses, watching
 from streamweave_lab.cli.load_graph import load
 from streamweave_lab.cli.options import Seconds, WholeSeconds, chosen_on_term, on_term_option, stacked
 from streamweave_lab.cli.output import say
@@ -18,11 +25,26 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine.reconfigure.fitting import misfits
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.ops.deploy.config_file import placeholder_secrets, read_config_file
-from streamweave_lab.ops.deploy.deployment import PORT, Deployment, deployment_of
+from streamweave_lab.ops.deploy.deployment import PORT, Deployment, deployment_of, endless_collects
 from streamweave_lab.ops.deploy.folder import other_files, write_files
 from streamweave_lab.ops.deploy.shutdown import ShutdownTimes
 
 _DEFAULT_TIMES = ShutdownTimes()
+
+
+def bundle_at(target: str) -> Path | None:
+    """Return the folder that the argument GRAPH names; None if it names a module, which may be a folder too."""
+    folder = Path(target)
+    return folder if folder.is_dir() and (not target.isidentifier() or (folder / MANIFEST).exists()) else None
+
+
+def _folder_for_files(context: click.Context, option: click.Parameter, given: Path | None) -> Path:
+    """Return the value of --to, or its default. Without the option, click has read GRAPH before."""
+    if given:
+        return given
+    if bundle := bundle_at(context.params.get("target") or os.devnull):
+        return bundle / str(context.command.name)
+    raise click.MissingParameter(ctx=context, param=option)
 
 
 target_options = stacked(
@@ -31,8 +53,8 @@ target_options = stacked(
         "--to",
         "folder",
         type=click.Path(path_type=Path, file_okay=False),
-        required=True,
-        help="Write into this folder. Files of an earlier call are replaced.",
+        callback=_folder_for_files,
+        help="Write into this folder; default: one inside the bundle. Files of an earlier call are replaced.",
     ),
     click.option("--config-class", metavar="NAME", help="The Config class, if the graph does not say which."),
     click.option("--name", help="The name of the deployment; default: the graph's name."),
@@ -62,7 +84,7 @@ service_options = stacked(
         metavar="SECONDS",
         help="How long a drain may take before the remaining items are dropped.",
     ),
-    on_term_option("suspend, or drain if all sources are known to end"),
+    on_term_option("suspend, or drain if all sources are known to end and GRAPH is not a bundle"),
     click.option(
         "--secret",
         "logins",
@@ -117,29 +139,68 @@ def load_deployment(target: str, options: Mapping[str, Any], *, pre_stop: int) -
         pre_stop=pre_stop,
         margin=remaining.pop("margin"),
     )
-    path = remaining.pop("settings")  # the option --config
-    class_name = remaining.pop("config_class")
-    loaded = load(target, class_name)
-    config_type = loaded.config_class(class_name, file=path)
-    config = None if path is None else read_config_file(path, config_type)
-    graph = loaded.graph(with_placeholders(config_type, path)) if loaded.takes_config else loaded.graph()
-    if path is not None and (
-        problems := misfits(graph, config_type.load(path, environ=placeholder_secrets(config_type)))
-    ):
-        raise ConfigError(str(path), problems)
+    bundle, uses = bundle_at(target), Uses()
+    absolute = bundle and bundle.resolve()
+    with opened(target, remaining.pop("settings"), remaining.pop("config_class")) as (spec, path, manifest):
+        with watching(uses):
+            loaded = load(spec, manifest.config_class)
+        config_type = loaded.config_class(manifest.config_class, file=path)
+        config_file = None if path is None else read_config_file(path, config_type)
+        config = _config_of_service(config_type, path)
+        with watching(uses):
+            graph = loaded.graph(config)
+        if problems := misfits(graph, config):
+            raise ConfigError(str(path or target), problems)
+        uses.add_graph(graph, config, loaded.source)
+        inputs = {place: who for place, who in uses.read.items() if not absolute or not _is_in(absolute, place, uses)}
     deployment = deployment_of(
         graph,
-        target,
+        spec,
         name=remaining.pop("name"),
         shutdown=shutdown,
-        config=config,
+        config=config_file,
         config_class=config_type,
-        class_name=class_name,
+        class_name=manifest.config_class,
         port=remaining.pop("port"),
-        on_term=chosen_on_term(),
-        logins=remaining.pop("logins"),  # the option --secret
+        on_term=chosen_on_term() or ("suspend" if bundle else None),
+        logins=(*remaining.pop("logins"), *manifest.secrets),  # the option --secret
     )
-    return deployment, remaining
+    advise(*(f"warning: {warning}" for warning in endless_collects(graph)))
+    required = [*(name for name in manifest.variables if manifest.variables[name])]
+    variables = manifest.variables | uses.variables | dict.fromkeys(required, True)
+    return replace(
+        deployment, inputs=inputs, variables=variables, bundle=bundle, extras=manifest.extras, python=manifest.python
+    ), remaining
+
+
+@contextmanager
+def opened(target: str, path: Path | None, class_name: str | None) -> Iterator[tuple[str, Path | None, Manifest]]:
+    """Yield where the graph and its configuration file are, and a manifest that has the name of its Config class.
+
+    The graph of a bundle is loaded among a copy of its data, as in the service. So it leaves no files in the bundle.
+    """
+    if (bundle := bundle_at(target)) is None:
+        yield target, path, Manifest(config_class=class_name)
+        return
+    manifest, path = read_manifest(bundle), (path or bundle / CONFIG).absolute()
+    manifest.config_class = class_name or manifest.config_class
+    with TemporaryDirectory(ignore_cleanup_errors=True) as folder, working_in(Path(folder), bundle):
+        yield TARGET, path, manifest
+
+
+def _is_in(bundle: Path, place: Path, uses: Uses) -> bool:
+    """Return whether a bundle, or the copy of its data in the current folder, has all that is read at a place."""
+    is_inside = any(map(place.resolve().is_relative_to, (bundle, Path.cwd())))
+    return is_inside and place not in uses.followed and bool(files_at(place))
+
+
+def _config_of_service(config_type: type[Config], path: Path | None) -> Config:
+    """Return the settings with which the service will start, but for its secrets. Raises: ConfigError."""
+    try:
+        return config_type.load(path, environ=placeholder_secrets(config_type))
+    except ConfigError as error:
+        remedy = "the service could not start, so give --config FILE"
+        raise ConfigError(error.source, tuple(f"{problem}; {remedy}" for problem in error.problems)) from None
 
 
 def with_placeholders(config_type: type[Config] | None, path: Path | None = None) -> Config | None:

@@ -1,0 +1,79 @@
+"""Pin the packages that a graph needs to the versions that are installed here, for a service on Linux.
+
+These are the packages that the user's code imports, this package with some extras, and all that they require. A
+library's optional requirement counts if it has been imported, as pandas imports openpyxl to read a workbook.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection
+from importlib.metadata import Distribution, distributions, packages_distributions
+
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+
+from streamweave_lab.cli.bundle.wheel import wheel_of
+from streamweave_lab.cli.errors import LoadError
+from streamweave_lab.installation import PACKAGE, PACKAGE_FOLDER, install_command
+
+_LINUX = {"os_name": "posix", "sys_platform": "linux", "platform_system": "Linux"}
+_OWN = canonicalize_name(PACKAGE)
+
+
+def requirement_files(imports: Collection[str], extras: Collection[str], warnings: list[str]) -> dict[str, bytes]:
+    """Return requirements.txt and the wheels that it names. `imports` are modules at the top level.
+
+    Whatever cannot be pinned adds a sentence to `warnings`. Raises: LoadError.
+    """
+    installed = {canonicalize_name(each.name): each for each in reversed([*distributions()]) if each.metadata}
+    if _OWN not in installed:
+        raise LoadError(f"a bundle needs this package installed; run: {install_command(str(PACKAGE_FOLDER.parent))}")
+    providers = packages_distributions()
+    loaded = {canonicalize_name(name) for module in providers.keys() & sys.modules.keys() for name in providers[module]}
+    warnings += [
+        f"the code imports {module}, which no installed package has; install it, or add it to requirements.txt"
+        for module in sorted({*imports} - providers.keys())
+    ]
+    own = f"[{','.join(sorted(extras))}]"
+    needed = [Requirement(PACKAGE + own), *(Requirement(name) for each in imports for name in providers.get(each, ()))]
+    for requirement in needed:  # it grows meanwhile
+        name = canonicalize_name(requirement.name)
+        if package := installed.get(name):
+            required = _required_by(package, requirement.extras, () if name == _OWN else loaded)
+            needed += [each for each in required if each not in needed]
+    files, lines = {}, []
+    for name in sorted({canonicalize_name(each.name) for each in needed}):
+        package = installed.get(name)
+        if package is None:
+            warnings.append(f"{name} is not installed here, so its version is not pinned; install it, and bundle again")
+        elif name == _OWN or _is_from_no_index(package):
+            file, content = wheel_of(package)
+            files[f"wheels/{file}"] = content
+            lines.append(f"./wheels/{file}{own if name == _OWN else ''}\n")
+        else:
+            lines.append(f"{name}=={package.version.partition('+')[0]}\n")  # a public index has no local versions
+    return files | {"requirements.txt": "".join(sorted(lines)).encode()}
+
+
+def _required_by(package: Distribution, extras: Collection[str], loaded: Collection[str]) -> list[Requirement]:
+    """Return what a package needs with these extras, and those of its optional requirements that are `loaded`."""
+    declared = [Requirement(line) for line in package.requires or ()]
+    return [
+        *(
+            each
+            for each in declared
+            if not each.marker or any(each.marker.evaluate({**_LINUX, "extra": extra}) for extra in ("", *extras))
+        ),
+        *(
+            Requirement(each.name)
+            for each in declared
+            if canonicalize_name(each.name) in loaded and "extra ==" in str(each.marker)
+        ),
+    ]
+
+
+def _is_from_no_index(package: Distribution) -> bool:
+    """Return whether a package came from a file or URL. In an index, its name may be a stranger's."""
+    is_from_conda = (package.read_text("INSTALLER") or "").strip() == "conda"  # these name the folder of their build
+    return package.read_text("direct_url.json") is not None and not is_from_conda

@@ -1,0 +1,73 @@
+"""Find secrets in code and files, so that none reaches a bundle or a warning.
+
+A secret is known by its value, if a setting, a node or a variable has it as one. Otherwise only its name or its form
+can show it. Code with a secret is refused, so that test is narrow. Comments are only masked, so that test is wide.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from streamweave_lab.config.secrets import MASK, Secrets
+from streamweave_lab.config.undeclared_secrets import holds_secret, is_secret_name
+from streamweave_lab.graph.items.redaction import TELLING_WORDS
+
+HARMLESS = "# not a secret"
+"""A line of code with this comment may go into a bundle as it is."""
+
+_NAMED_TEXT = re.compile(
+    r"""
+    (?: (?:getenv|environ\.get|environ\.setdefault) \( ["'] (\w+) ["'] ,     # the default of a variable
+      | (?<![\w.-]) ([\w.-]+) (?: ["']: | ["'\]]* (?:: [\w .|]+?)? \ *= )    # a key, an argument or an assignment
+    ) \s* (?: (?:\w+\.)? (?:live|Field) \( | \(\s* )? [bru]? ["'] [^\s"'{] [^\n"']{3,} (?<!\ ) ["']
+    | Secret(?:Str|Bytes) \( b? ["'] [^"']
+    | \b(?:auth\ *=\ *|BasicAuth|login) \( [^,()\n]+ , \ * ["'] [^"']
+    """,
+    re.VERBOSE,
+)
+_SUSPECT = re.compile(
+    rf"{TELLING_WORDS}|login|bearer|^\W*(env|set_env)\b|environ|key *= *\S{{20}}|_key| -[up]", re.IGNORECASE
+)
+_VALUE = re.compile(r'''""".*?"""|\'\'\'.*?\'\'\'|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|(?<=#)[^\n]+''', re.DOTALL)
+_SCANNED_BYTES = 8192
+"""Files of secrets are small, and the patterns are too slow for all of a large table."""
+
+
+def secret_lines(code: str, secrets: Secrets) -> list[int]:
+    """Return the numbers of the lines of Python code that spell out a secret, also in a comment."""
+    lines = code.split("\n")
+    found = {code.count("\n", 0, match.end()) + 1 for match in _named_secrets(code)}
+    texts = [(number, line.partition("# ")[2]) for number, line in enumerate(lines, 1)]
+    # In a comment, `token=name` is code that was put aside. With quotes, the search above has found it.
+    texts = [(number, text if "://" in text else text.replace("=", " ")) for number, text in texts]
+    constants = (node for node in ast.walk(ast.parse(code)) if isinstance(node, ast.Constant))
+    texts += [(node.end_lineno or 0, node.value) for node in constants if isinstance(node.value, str)]
+    found |= {number for number, text in texts if holds_secret(text) or secrets.hide(text) != text}
+    return sorted(number for number in found if HARMLESS not in lines[number - 1])
+
+
+def masked(text: str, *, is_python: bool) -> str:
+    """Return a statement for people to read. If it may have a secret, all its texts and comments are masked."""
+    if not (holds_secret(text) or _SUSPECT.search(text) or any(map(is_secret_name, re.findall(r"\w+", text)))):
+        return text
+    if is_python:
+        return _VALUE.sub(f'"{MASK}"', text)
+    return re.sub(r"^(\S+( \w+(?=[ =]))?).*", rf"\1 {MASK}", text, flags=re.DOTALL)  # a shell needs no quotes
+
+
+def is_secret_file(file: Path, secrets: Secrets) -> bool:
+    """Return whether the name or the beginning of a file suggests that it holds a secret."""
+    if file.name.startswith(".") or file.suffix in (".env", ".key", ".p12", ".pfx", ".jks", ".keytab", ".ipynb"):
+        return True
+    with file.open("rb") as opened:
+        text = opened.read(_SCANNED_BYTES).decode(errors="replace")
+    keys = re.findall(r"^[ \t]*([\w.-]+) *[:=] *\S", text, re.MULTILINE)  # as in YAML, TOML and INI files
+    names = (file.stem.replace("secrets", "secret"), *keys)
+    return any(map(is_secret_name, names)) or holds_secret(text) or secrets.hide(text) != text
+
+
+def _named_secrets(code: str) -> Iterator[re.Match[str]]:
+    return (match for match in _NAMED_TEXT.finditer(code) if is_secret_name(match[1] or match[2] or "secret"))

@@ -1,0 +1,178 @@
+"""See which files, environment variables, modules and extras a graph uses, for the commands `bundle` and `deploy`.
+
+`watching` observes the user's code while it builds the graph. No item flows then, so `Uses.add_graph` adds what the
+nodes and settings declare, and the files and variables that the code spells out.
+"""
+
+from __future__ import annotations
+
+import ast
+import os
+import re
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from traceback import walk_stack
+from typing import Any
+
+from streamweave_lab import extras
+from streamweave_lab.cluster.user_code.gather import SentModule, imports_of_file, read_user_modules
+from streamweave_lab.config.fields import values_of
+from streamweave_lab.config.model import Config
+from streamweave_lab.config.undeclared_secrets import is_secret_name
+from streamweave_lab.connector_base.server import Served
+from streamweave_lab.connectors.files.read.source_base import FileSourceBase
+from streamweave_lab.graph.facts import facts_of
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.installation import PACKAGE_FOLDER
+from streamweave_lab.tracebacks.own_line import Owner, owner_of
+
+_OF_EACH_MACHINE = frozenset(("HOME", "HOSTNAME", "LANG", "PATH", "PWD", "PYTHONPATH", "TMPDIR", "USER"))
+_SYSTEM_FOLDERS = ("/dev", "/proc", "/sys", "/usr/lib", "/usr/share", "/etc/localtime", str(PACKAGE_FOLDER))
+_OWN_READERS = ("linecache", "tempfile", "streamweave_lab.cli.load_graph")
+"""Modules that open files for themselves, and not for the code that has called them."""
+_VARIABLE = re.compile(r"(?:\w+\.)?(?:environ\[|environ\.get\(|getenv\()'(\w+)'")
+
+
+@dataclass
+class Uses:
+    """What a graph uses. Each path is as the user has written it, and has who uses it, such as "the source orders"."""
+
+    read: dict[Path, str] = field(default_factory=dict)
+    """Files, folders and patterns."""
+    followed: set[Path] = field(default_factory=set)
+    """Those of them in which a source waits for more."""
+    changed: dict[Path, str] = field(default_factory=dict)
+    """The files that the code writes or removes while it builds the graph."""
+    variables: dict[str, bool] = field(default_factory=dict)
+    """Whether the service must have each: it is set here, or the code has no default for it."""
+    own_variables: set[str] = field(default_factory=set)
+    """The variables that the code sets itself."""
+    imports: set[str] = field(default_factory=set)
+    modules: dict[str, SentModule] = field(default_factory=dict)
+    """The user's modules, which no installer has written."""
+    extras: set[str] = field(default_factory=set)
+
+    def add_graph(self, graph: Graph, config: Config | None, code: str) -> None:
+        """Add what a graph and its settings name. `code` is the text of the module or notebook that has made it."""
+        imported = set(imports_of_file(code.encode(), ""))
+        self.modules = read_user_modules(self.imports | imported)
+        self._add_code(code, Path())
+        for name, module in self.modules.items():
+            if module.text and module.file:
+                imported.update(imports_of_file(module.text, name if module.folders else name.rpartition(".")[0]))
+                self._add_code(module.text, Path(module.file).parent)
+        self.imports = {name.partition(".")[0] for name in imported} - self.modules.keys() - sys.stdlib_module_names
+        self._add_settings(values_of(config) if config else {}, "the setting ")
+        for node in graph:
+            if isinstance(node, FileSourceBase) and not node._files.is_pipe:
+                places = [place for place in node._places if isinstance(place, Path)]
+                self.read |= dict.fromkeys(places, f"the source {node.name}")
+                self.followed.update(places if node.follow else ())
+            if isinstance(node, Served) and node._server_now:
+                self._add_settings(values_of(node.server), f"{node.name}'s ")
+        outputs = {file.absolute() for node in graph if (file := facts_of(node).file)}
+        self.read = {path: who for path, who in self.read.items() if path.absolute() not in outputs}
+
+    def add_variable(self, name: str, *, is_required: bool) -> None:
+        """Note that the user's code reads a variable."""
+        if name not in _OF_EACH_MACHINE and name not in self.own_variables:
+            self.variables[name] = is_required or self.variables.get(name, False)
+
+    def _add_settings(self, values: Mapping[Any, Any], prefix: str) -> None:
+        for name, value in values.items():
+            if isinstance(value, Mapping | list | tuple):
+                self._add_settings(value if isinstance(value, Mapping) else dict(enumerate(value)), f"{prefix}{name}.")
+            elif (isinstance(value, Path) and not value.is_dir()) or _names_a_file(value):
+                self.read.setdefault(Path(value), f"{prefix}{name}")
+
+    def _add_code(self, code: str | bytes, folder: Path) -> None:
+        """Add the variables and existing files that code names. A function may use them only when items flow."""
+        for node in ast.walk(ast.parse(code)):
+            if isinstance(node, ast.Constant) and isinstance(node.value, str):
+                for path in filter(_names_a_file, (Path(node.value), folder / node.value)):
+                    if path not in self.changed:
+                        self.read.setdefault(path, "the code")
+            elif isinstance(node, ast.Call | ast.Subscript) and (found := _VARIABLE.match(ast.unparse(node))):
+                self.add_variable(found[1], is_required=found[1] in os.environ or "[" in found[0])
+
+
+@contextmanager
+def watching(uses: Uses) -> Iterator[None]:
+    """Observe the user's code that runs inside this block, and add to `uses`."""
+    plain: Any = type(os.environ)
+
+    class Watched(plain):  # type: ignore[misc]
+        def __getitem__(self, name: str) -> Any:
+            is_set = self.encodekey(name) in self._data
+            owner = _owner_of_caller()
+            if owner is Owner.USER or (owner is Owner.THIRD_PARTY and is_set and is_secret_name(name)):
+                uses.add_variable(name, is_required=is_set and owner is Owner.USER)
+            return super().__getitem__(name)
+
+        def __setitem__(self, name: str, value: str) -> None:
+            if _owner_of_caller() is Owner.USER:
+                uses.own_variables.add(name)
+            super().__setitem__(name, value)
+
+    def audit(event: str, arguments: tuple[Any, ...]) -> None:
+        if event in ("open", "sqlite3.connect", "os.remove", "shutil.rmtree") and isinstance(os.environ, Watched):
+            _add_file(uses, event, arguments)
+
+    before = set(sys.modules)
+    extras.ASKED_FOR.clear()
+    sys.addaudithook(audit)  # it cannot be removed, so it looks whether the block has ended
+    os.environ.__class__ = Watched
+    try:
+        yield
+    finally:
+        os.environ.__class__ = plain
+    uses.imports |= sys.modules.keys() - before
+    uses.extras |= extras.ASKED_FOR
+
+
+def _add_file(uses: Uses, event: str, arguments: tuple[Any, ...]) -> None:
+    """Note the file of an audit event that the user's code has caused. The flags of "open" are its third argument."""
+    is_in_removed_folder = event == "os.remove" and arguments[1] != -1
+    if isinstance(arguments[0], int) or is_in_removed_folder or not (who := _users_line()):
+        return
+    path = Path(os.fsdecode(arguments[0]))
+    if event in ("os.remove", "shutil.rmtree") or (event == "open" and arguments[2] & os.O_WRONLY):
+        uses.changed.setdefault(path, who)
+    elif path not in uses.changed and _names_a_file(path):
+        uses.read.setdefault(path, who)
+
+
+def _users_line() -> str:
+    """Return the line of the user's that is running; "" if that only imports a module, or if there is none."""
+    for frame, line in walk_stack(sys._getframe()):
+        file = frame.f_code.co_filename
+        if file.startswith("<frozen importlib") or frame.f_globals.get("__name__") in _OWN_READERS:
+            return ""
+        if owner_of(file) is Owner.USER:
+            return f"{Path(file).name}, line {line}"
+    return ""
+
+
+def _owner_of_caller() -> Owner:
+    """Return whose code uses `os.environ`, directly or through a function such as `os.getenv`."""
+    codes = (frame.f_code for frame, _ in walk_stack(sys._getframe(2)))
+    forwarding = (
+        "getenv",
+        "expandvars",
+        "Mapping.get",
+        "Mapping.__contains__",
+        "_Environ.setdefault",
+        "MutableMapping.update",
+    )
+    return owner_of(next(code.co_filename for code in codes if code.co_qualname not in forwarding))
+
+
+def _names_a_file(value: object) -> bool:
+    """Return whether a value is the path of an existing file that belongs neither to the system nor to a package."""
+    if not isinstance(value, str | Path) or not os.path.isfile(value):  # noqa: PTH113 - that of Path raises for long texts
+        return False
+    is_of_system = any(map(Path(value).is_relative_to, _SYSTEM_FOLDERS))
+    return not is_of_system and owner_of(str(Path(value).absolute())) is Owner.USER
