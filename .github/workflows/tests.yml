@@ -1,5 +1,5 @@
 # CONTRIBUTING.md describes the commands. They install what they need, with sudo for Ubuntu's packages.
-# The runner is not root, so the tests that mount a disk, make a namespace or act as another user are skipped.
+# The runner is not root, so the tests that mount a disk, make a namespace, boot a guest or act as another user are skipped.
 name: tests
 
 on:
@@ -49,6 +49,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          fetch-depth: 0  # some tests upgrade from an earlier release
       - uses: actions/setup-python@v6
         with:
           # All get into the PATH, and the last is python3.

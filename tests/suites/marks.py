@@ -33,6 +33,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker(pytest.mark.systems)
         if item.get_closest_marker("soak"):
             item.add_marker(pytest.mark.long)
+        if item.nodeid.startswith("tests/systems/services/"):  # an emulated machine needs both cores
+            item.add_marker(pytest.mark.alone)
         item.add_marker(pytest.mark.xdist_group(_group(item)))
     items.sort(key=lambda item: not _group(item).startswith(_SLOWEST_GROUPS))
 

@@ -54,6 +54,8 @@ class Deployment:
     """The optional secrets of each server that is passed no secret at all. They are only mentioned in a note."""
     cut_by_drain: tuple[str, ...] = ()
     """The nodes that send unfinished results at a drain."""
+    ends: bool = False
+    """Whether all sources are known to end."""
     workers: int = 0
     """The number of worker processes that the graph's nodes start."""
     port: int = PORT
@@ -188,6 +190,7 @@ def deployment_of(
         secrets=secrets,
         left_out=tuple(secret for secret in server_secrets if _section_name(secret) not in servers_with_secret),
         cut_by_drain=cut_short_by_drain(graph),
+        ends=is_known_to_end(graph),
         workers=sum(getattr(node, "workers", None) or 0 for node in graph),
         port=port,
         on_term=on_term,

@@ -47,15 +47,15 @@ def call(tmp_path, monkeypatch):
 def test_kubernetes_is_written_file_by_file_and_what_is_left_to_do_is_said(call, tmp_path):
     done = call("kubernetes", "plant.py:plant", "--config", "plant.toml", "--image", IMAGE, "--to", "k8s")
     assert done.exit_code == 0, done.output
-    files = ["configmap", "poddisruptionbudget", "service", "serviceaccount", "statefulset"]
-    assert done.stdout.splitlines() == [f"k8s/{name}.yaml" for name in files]
+    kinds = ["configmap", "poddisruptionbudget", "service", "serviceaccount", "statefulset"]
+    files = sorted(["install.sh", *(f"{kind}.yaml" for kind in kinds)])
+    assert done.stdout.splitlines() == [f"k8s/{name}" for name in files]
     assert done.stderr.splitlines() == [
-        "first, once:",
-        wording("kubectl creates the token"),
-        wording("kubectl creates the secrets"),
-        "then: kubectl apply -f k8s",
+        wording("a stateful set for a graph that ends"),
+        "it needs secret/plant-secrets with password",
+        "install or upgrade with: sh k8s/install.sh",
     ]
-    assert sorted(path.stem for path in (tmp_path / "k8s").iterdir()) == files
+    assert sorted(path.name for path in (tmp_path / "k8s").iterdir()) == files
 
 
 def arguments_of(folder, kind="statefulset"):
@@ -115,7 +115,7 @@ def test_what_an_earlier_call_has_left_in_the_folder_is_said_and_stays(call, tmp
     (tmp_path / "k8s" / "ingress.yaml").write_text("# ours")
     done = call("kubernetes", FLIGHTS, "--image", IMAGE, "--to", "k8s")
     left = "ingress.yaml, podmonitor.yaml"
-    assert done.stderr.splitlines()[0] == wording("files of an earlier deployment", left=left)
+    assert wording("files of an earlier deployment", left=left) in done.stderr.splitlines()
     assert (tmp_path / "k8s" / "podmonitor.yaml").exists()
 
 
@@ -147,8 +147,8 @@ def test_a_cluster_is_written_with_the_secrets_that_it_needs(call, tmp_path):
     done = call("kubernetes", "plant:plant", "--config", "plant.toml", "--image", IMAGE, "--to", "k8s", "--cluster")
     assert done.exit_code == 0, done.output
     assert {"k8s/scheduler-deployment.yaml", "k8s/worker-deployment.yaml"} <= {*done.stdout.splitlines()}
-    assert mentions(done.stderr, "kubectl creates the certificates")
-    assert mentions(done.stderr, "kubectl creates the database's secret")
+    assert "secret/plant-tls with ca.crt, tls.crt, tls.key" in done.stderr
+    assert "secret/plant-database with url, password" in done.stderr
 
 
 @pytest.mark.parametrize(

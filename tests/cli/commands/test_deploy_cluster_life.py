@@ -214,7 +214,7 @@ class Coordinators:
             assert process.wait(PATIENCE) == 0, Path("log").read_text()
 
     def wait_until_known(self, run, number):
-        """Stand in for minReadySeconds."""
+        """Stand in for the successThreshold of the readiness probe."""
         process = self.processes[number]
         pid = f":{process.pid}"
         wait_for(lambda: any(each.url and each.name.endswith(pid) for each in run.status().cluster.parts), process)

@@ -86,7 +86,12 @@ def take_cluster(options: dict[str, Any]) -> Cluster | None:
     Raises: ConfigError if an option was given that needs --cluster, or that makes no sense with it.
     """
     context = click.get_current_context()
-    typed_by_user = [name for name in options if context.get_parameter_source(name) is ParameterSource.COMMANDLINE]
+    typed_by_user = [
+        name
+        for name, value in options.items()
+        if context.get_parameter_source(name) is ParameterSource.COMMANDLINE
+        if value is not False  # --no-job fits everything
+    ]
     is_cluster = options.pop("cluster")
     cluster_values = {field.name: options.pop(field.name) for field in fields(Cluster)}
     needing_cluster = dict.fromkeys(cluster_values, "needs --cluster; add it, or leave this option out")

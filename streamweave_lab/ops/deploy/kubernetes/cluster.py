@@ -64,6 +64,11 @@ class Cluster:
             )
         if self.standby and deployment.on_term != "suspend":
             yield "--on-term drain: with --standby, replacing one coordinator would end the run; leave --on-term out"
+        if deployment.bundle and not {"cluster", "postgres"} <= {*deployment.extras}:
+            yield (
+                f"--cluster: the bundle {deployment.bundle} lacks the libraries for it; "
+                "run `streamweave-lab bundle` again with --extra cluster --extra postgres"
+            )
         if problem := _target_problem(deployment.target):
             yield problem
 
@@ -73,7 +78,7 @@ def worker_files(deployment: Deployment) -> Iterator[str]:
     for node, path in deployment.sink_files.items():
         yield (
             f"{node} writes {path} in a worker's pod, where it cannot stay; "
-            f"write to a database, or mount a volume there that all workers share"
+            f"write to a database, or add --mount FOLDER=pvc/NAME with a volume that all workers share"
         )
 
 

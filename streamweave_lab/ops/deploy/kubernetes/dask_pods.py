@@ -20,6 +20,7 @@ from streamweave_lab.ops.deploy.kubernetes.pod import (
     config_path,
     container,
     escape,
+    mounted_folders,
     pod,
     probe,
     run_pod,
@@ -68,13 +69,15 @@ def coordinator_pod(options: PodOptions, shards: int | None) -> dict[str, Any]:
     """Return the specification of the pod that runs the graph on the cluster. Its state is in PostgreSQL."""
     scheduler = f"tls://{scheduler_name(options)}:{SCHEDULER_PORT}"
     arguments = options.deployment.arguments(host=HOST, state=None, config=config_path(options))
-    # Kubernetes replaces $(DATABASE_URL) by that variable, so only the other arguments are escaped.
-    arguments = [*map(escape, arguments), "--cluster", scheduler, "--checkpoint", "$(DATABASE_URL)"]
+    # The user's code may want DATABASE_URL for another database.
+    url = "CHECKPOINT_DATABASE_URL" if "DATABASE_URL" in options.deployment.variables else "DATABASE_URL"
+    # Kubernetes replaces $(NAME) by that variable, so only the other arguments are escaped.
+    arguments = [*map(escape, arguments), "--cluster", scheduler, "--checkpoint", f"$({url})"]
     if shards is not None:
         arguments += ["--shards", str(shards)]
     coordinator_options = replace(options, cpu=_SUPERVISOR_CPU)
     tls = _tls_folder(options)
-    environment = [*DASK_ENVIRONMENT, _database_variable(options, "DATABASE_URL", "url"), _password_variable(options)]
+    environment = [*DASK_ENVIRONMENT, _database_variable(options, url, "url"), _password_variable(options)]
     code = f"from distributed import Client; Client('{scheduler}', timeout='5m').wait_for_workers(1)"
     wait = container(
         coordinator_options,
@@ -99,8 +102,10 @@ def with_standby(options: PodOptions, coordinator: dict[str, Any]) -> dict[str, 
     changes = {
         "args": [*run["args"], "--standby", "--advertise", url],
         "env": [*run["env"], *identity],
-        # A rollout waits until each pod is ready, and plain /ready fails on a standby.
-        "readinessProbe": probe("/ready?rollout", period=5, failures=1),
+        # A rollout waits until each pod is ready, and plain /ready fails on a standby. Three successes give the
+        # leader and its clients time to learn of a new standby, before the rollout ends the leader. With the policy
+        # Parallel, some versions of Kubernetes would ignore minReadySeconds (kubernetes/kubernetes#119234).
+        "readinessProbe": probe("/ready?rollout", period=5, failures=1) | {"successThreshold": 3},
     }
     same_node = {"labelSelector": {"matchLabels": options.labels()}, "topologyKey": "kubernetes.io/hostname"}
     apart = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": same_node}]}
@@ -112,7 +117,7 @@ def scheduler_pod(options: PodOptions) -> dict[str, Any]:
     arguments = ["scheduler", "--protocol", "tls", "--port", str(SCHEDULER_PORT)]
     # Otherwise the scheduler would import the package when the first shard starts, and stall meanwhile.
     arguments += ["--preload", "streamweave_lab.cluster.dask"]
-    return _dask_pod(replace(options, cpu=_SUPERVISOR_CPU), arguments, DASK_ENVIRONMENT)
+    return _dask_pod(replace(options, cpu=_SUPERVISOR_CPU, mounts={}), arguments, DASK_ENVIRONMENT)
 
 
 def worker_pod(options: PodOptions) -> dict[str, Any]:
@@ -127,7 +132,7 @@ def worker_pod(options: PodOptions) -> dict[str, Any]:
 
 def _dask_pod(options: PodOptions, arguments: list[str], environment: list[dict[str, Any]]) -> dict[str, Any]:
     """Return a pod that calls `dask`. With `python -m`, it finds the same modules as `streamweave-lab` does."""
-    folders = [_tls_folder(options)]
+    folders = [_tls_folder(options), *mounted_folders(options)]
     arguments = ["-m", "dask", *arguments, "--no-dashboard", "--dashboard-address", f":{_HEALTH_PORT}"]
     dask_container = container(options, "dask", ["python"], arguments, environment, folders)
     dask_container |= {

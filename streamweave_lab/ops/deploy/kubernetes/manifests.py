@@ -8,9 +8,10 @@ description of the service, not a Kubernetes Deployment. The sentences given to 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
-from dataclasses import dataclass
-from pathlib import PurePosixPath
+from dataclasses import dataclass, replace
+from pathlib import Path, PurePosixPath
 from typing import Any
 
 from streamweave_lab.ops.deploy import names
@@ -18,7 +19,7 @@ from streamweave_lab.ops.deploy.deployment import Deployment, raise_problems
 from streamweave_lab.ops.deploy.kubernetes import quantities
 from streamweave_lab.ops.deploy.kubernetes.cluster import Cluster, worker_files
 from streamweave_lab.ops.deploy.kubernetes.cluster_files import cluster_files
-from streamweave_lab.ops.deploy.kubernetes.dask_pods import coordinator_pod, with_standby
+from streamweave_lab.ops.deploy.kubernetes.dask_pods import TLS_FILES, coordinator_pod, with_standby
 from streamweave_lab.ops.deploy.kubernetes.job import JOB_COMMENT, job
 from streamweave_lab.ops.deploy.kubernetes.pod import STATE_FOLDER, PodOptions, pod_spec
 from streamweave_lab.ops.deploy.yaml_text import to_yaml
@@ -31,6 +32,9 @@ _ANNOTATIONS_LIMIT = 256 * 1024
 """Bytes that all annotations of an object can have."""
 _LAST_APPLIED_ANNOTATION = "kubectl.kubernetes.io/last-applied-configuration"
 """The annotation into which `kubectl apply` copies an object, unless it is called with --server-side."""
+_MOUNT = re.compile(r"(/[^/=:]+)+=(secret|configmap|pvc)/[a-z0-9]([a-z0-9.-]*[a-z0-9])?")
+_NEEDED_FOLDERS = (STATE_FOLDER, "/app", "/etc/streamweave", "/tmp", "/usr/local")  # noqa: S108 - those of a pod
+"""The folders that no volume of the user may hide."""
 _SERVER_SIDE_COMMENT = [
     "The configuration is too large for the annotation (256 KiB) into which a plain `kubectl apply` copies it:",
     "always use `kubectl apply --server-side`.",
@@ -73,25 +77,44 @@ class Kubernetes(PodOptions):
             yield names.file_problem(deployment.config.name)
         yield _config_size_problem(deployment)
         yield _target_problem(deployment.target)
+        yield from map(_mount_problem, self.mounts, self.mounts.values())
         if self.cluster:
             yield from self.cluster.problems(deployment)
 
     @property
-    def apply(self) -> str:
-        """The command that applies the manifests, without the folder at its end."""
-        return "kubectl apply --server-side -f" if _needs_server_side(self) else "kubectl apply -f"
+    def needs(self) -> dict[str, list[str]]:
+        """The objects that the user must create, as KIND/NAME, with the keys that each must have."""
+        deployment = self.deployment
+        secrets = {
+            "secrets": [*deployment.secrets],
+            "variables": [name for name, is_required in deployment.variables.items() if is_required],
+            **({"tls": [*TLS_FILES], "database": ["url", "password"]} if self.cluster else {}),
+        }
+        return {
+            **{source: [] for source in self.mounts.values()},
+            **{f"secret/{deployment.name}-{suffix}": keys for suffix, keys in secrets.items() if keys},
+        }
 
     def notes(self) -> Iterator[str]:
         """Yield a sentence with the remedy for everything that may be a mistake."""
         if note := quantities.cpu_note(self.cpu):
             yield note
-        if _needs_server_side(self):
+        if needs_server_side(self):
             yield " ".join(_SERVER_SIDE_COMMENT)
+        deployment = self.deployment
+        if deployment.variables:
+            yield f"variables come from secret/{deployment.name}-variables: {', '.join(deployment.variables)}"
+        volumes = [*self.mounts] if self.cluster else [*self.mounts, STATE_FOLDER]
+        for path, reader in deployment.inputs.items():
+            if not any(map(path.is_relative_to, volumes)):
+                yield _input_note(path, reader)
         # Output files that would be lost or cannot be written.
-        if self.cluster:
-            yield from worker_files(self.deployment)
-        else:
-            yield from self.deployment.files_outside(STATE_FOLDER)
+        claims = [folder for folder, source in self.mounts.items() if source.startswith("pvc/")]
+        sink_files = {
+            node: path for node, path in deployment.sink_files.items() if not any(map(path.is_relative_to, claims))
+        }
+        deployment = replace(deployment, sink_files=sink_files)
+        yield from worker_files(deployment) if self.cluster else deployment.files_outside(STATE_FOLDER)
 
 
 def manifests(options: Kubernetes) -> dict[str, str]:
@@ -113,7 +136,7 @@ def manifests(options: Kubernetes) -> dict[str, str]:
         if options.cluster:
             comment = ["Mounted as a folder. After a change, `streamweave-lab reload` sends it to all workers."]
         comment.append("Each image has a ConfigMap of its own name. Keep the earlier ones for `kubectl rollout undo`.")
-        if _needs_server_side(options):
+        if needs_server_side(options):
             comment += _SERVER_SIDE_COMMENT
         files["configmap.yaml"] = to_yaml(_config_map(options), comment)
     if options.pod_monitor:
@@ -204,7 +227,6 @@ def _disruption_budget(options: Kubernetes) -> Manifest:
 
 def _stateful_set(options: Kubernetes) -> Manifest:
     pod = coordinator_pod(options, options.cluster.shards) if options.cluster else pod_spec(options)
-    # A standby changes only fields that Kubernetes lets change, so not `podManagementPolicy`.
     has_standby = options.cluster is not None and options.cluster.standby
     return {
         "apiVersion": "apps/v1",
@@ -213,8 +235,8 @@ def _stateful_set(options: Kubernetes) -> Manifest:
         "spec": {
             "serviceName": options.deployment.name,
             "replicas": 2 if has_standby else 1,
-            # Time for the leader and its clients to learn of a new standby, before a rollout ends the leader.
-            **({"minReadySeconds": 10} if has_standby else {}),
+            # By default, no update replaces a pod that is not ready. Updates still go one pod at a time.
+            "podManagementPolicy": "Parallel",
             "revisionHistoryLimit": 10,
             "updateStrategy": {"type": "RollingUpdate"},
             "selector": {"matchLabels": options.labels()},
@@ -273,6 +295,22 @@ def _target_problem(target: str) -> str | None:
     return f"graph {target!r}: the image may not have this folder; write the full path in the image, or a module"
 
 
+def _mount_problem(folder: str, source: str) -> str | None:
+    if not _MOUNT.fullmatch(f"{folder}={source}"):
+        return f"--mount {folder}={source}: write a full path, '=', and secret/NAME, configmap/NAME or pvc/NAME"
+    if hidden := [each for each in _NEEDED_FOLDERS if PurePosixPath(each).is_relative_to(folder)]:
+        return f"--mount {folder}: would hide {hidden[0]}, which the pod needs; use another folder, such as /data"
+    return None
+
+
+def _input_note(path: Path, reader: str) -> str:
+    first = "" if path.root else "give it a full path, and "
+    return (
+        f"{reader} reads {path}, which the pod lacks unless you put it into the image; {first}add "
+        "--mount FOLDER=pvc/NAME for its folder, or --mount FOLDER=secret/NAME for small files such as certificates"
+    )
+
+
 def _config_size_problem(deployment: Deployment) -> str | None:
     size = len(deployment.config.text.encode()) if deployment.config else 0
     if size <= _CONFIG_MAP_LIMIT:
@@ -283,7 +321,7 @@ def _config_size_problem(deployment: Deployment) -> str | None:
     )
 
 
-def _needs_server_side(options: Kubernetes) -> bool:
+def needs_server_side(options: Kubernetes) -> bool:
     """Return whether the ConfigMap is too large for an annotation, as the JSON that kubectl (in Go) writes."""
     text = json.dumps(_config_map(options), ensure_ascii=False, separators=(",", ":"))
     # Go writes each of these characters as six, such as \u003c.

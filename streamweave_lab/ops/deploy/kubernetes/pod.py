@@ -9,7 +9,7 @@ HTTP requests must show to control the run.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
 from math import ceil
@@ -52,6 +52,8 @@ class PodOptions:
     """The Secret with the key `token`; by default `<name>-token`."""
     job: bool = False
     """Write a Job, for a graph that finishes."""
+    mounts: Mapping[str, str] = field(default_factory=dict)
+    """The user's own volumes by their folder: "secret/NAME", "configmap/NAME" or "pvc/NAME"."""
 
     @property
     def claim(self) -> str:
@@ -101,7 +103,7 @@ def run_pod(
     `folders` and `environment` are added to those with the token, the configuration and its secrets.
     """
     deployment = options.deployment
-    folders = [*folders, *_config_folders(options)]
+    folders = [*folders, *_config_folders(options), *mounted_folders(options)]
     run_container = container(
         options, CONTAINER, ["streamweave-lab"], arguments, [*_environment(options), *environment], folders
     )
@@ -151,6 +153,8 @@ def container(
         "command": command,
         "args": arguments,
         "env": environment,
+        # All of its keys become variables, also those that only a library reads.
+        "envFrom": [{"secretRef": {"name": f"{options.deployment.name}-variables", "optional": True}}],
         "resources": _resources(options),
         "securityContext": {
             "allowPrivilegeEscalation": False,
@@ -180,6 +184,23 @@ def secret_folder(name: str, path: str, secret: str, keys: Iterable[str]) -> Fol
     """Return a folder with a file for each of these keys of a Secret."""
     items = [{"key": key, "path": key} for key in keys]
     return Folder(name, path, {"secret": {"secretName": secret, "defaultMode": _SECRET_FILE_MODE, "items": items}})
+
+
+def mounted_folders(options: PodOptions) -> list[Folder]:
+    """Return the folders with the user's own volumes."""
+    return [
+        Folder(f"mount-{number}", path, _volume(*source.split("/")), writable=source.startswith("pvc/"))
+        for number, (path, source) in enumerate(options.mounts.items())
+    ]
+
+
+def _volume(kind: str, name: str) -> dict[str, Any]:
+    volumes: dict[str, dict[str, Any]] = {
+        "secret": {"secret": {"secretName": name, "defaultMode": _SECRET_FILE_MODE}},
+        "configmap": {"configMap": {"name": name}},
+        "pvc": {"persistentVolumeClaim": {"claimName": name}},
+    }
+    return volumes[kind]
 
 
 def config_path(options: PodOptions) -> str | None:

@@ -60,7 +60,9 @@ def test_a_standby_changes_only_what_kubernetes_lets_change(tmp_path):
     before, after = one.pop("statefulset")["spec"], two.pop("statefulset")["spec"]
     assert one == two
     changed = {name for name in before | after if before.get(name) != after.get(name)}
-    assert changed == {"minReadySeconds", "replicas", "template"}
+    assert changed == {"replicas", "template"}
+    probe = after["template"]["spec"]["containers"][0]["readinessProbe"]
+    assert probe["periodSeconds"] * (probe["successThreshold"] - 1) == 10  # for the leader to learn of a new standby
     assert (after["replicas"], two["poddisruptionbudget"]["spec"]["maxUnavailable"]) == (2, 1)
 
 

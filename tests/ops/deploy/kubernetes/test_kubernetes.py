@@ -14,7 +14,8 @@ from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.ops.deploy.config_file import read_config_file
 from streamweave_lab.ops.deploy.deployment import deployment_of
-from streamweave_lab.ops.deploy.kubernetes.manifests import Kubernetes, manifests
+from streamweave_lab.ops.deploy.kubernetes.install import install_script
+from streamweave_lab.ops.deploy.kubernetes.manifests import Kubernetes, manifests, needs_server_side
 from streamweave_lab.ops.deploy.unit import Systemd, unit
 from tests.messages import mentions, wording
 from tests.ops.deploy.deployed import DeployedConfig, deployed, deployed_graph
@@ -262,13 +263,13 @@ def test_dollar_signs_in_a_path_are_escaped(tmp_path):
 def test_a_large_configuration_is_applied_with_server_side(tmp_path, size, server_side):
     text = "schema_version = 1\n#".ljust(size, "x")
     asked = Kubernetes(deployed(tmp_path, text), IMAGE)
-    assert asked.apply == ("kubectl apply --server-side -f" if server_side else "kubectl apply -f")
+    assert ("server_side=True" in install_script(asked, tmp_path)) == server_side
     assert ["--server-side" in note for note in asked.notes()] == [True] * server_side
     assert ("--server-side" in manifests(asked)["configmap.yaml"]) == server_side
 
 
 def test_letters_that_go_escapes_count_for_the_size_of_the_annotation(tmp_path):
-    assert "--server-side" in Kubernetes(deployed(tmp_path, "schema_version = 1\n#" + "<" * 50_000), IMAGE).apply
+    assert needs_server_side(Kubernetes(deployed(tmp_path, "schema_version = 1\n#" + "<" * 50_000), IMAGE))
 
 
 def test_a_configuration_larger_than_a_configmap_is_refused(tmp_path):
