@@ -29,6 +29,7 @@ from streamweave_lab.errors import (
     StoreHeldError,
     StreamweaveError,
 )
+from streamweave_lab.ops.logs.journal import for_journal
 from streamweave_lab.showing import did_you_mean, how_many, some_of
 from streamweave_lab.tracebacks.own_line import Owner, own_place, owner_of
 
@@ -83,17 +84,16 @@ def exit_on_errors() -> Iterator[None]:
 
 def fail(message: str, code: Exit) -> NoReturn:
     """Print why the command fails, and end the process."""
-    say(f"streamweave-lab: {as_cli_options(message)}", err=True)
+    say(for_journal(f"streamweave-lab: {as_cli_options(message)}", "error"), err=True)
     sys.exit(code)
 
 
 def code_of(error: Exception) -> Exit:
     """Return the exit code: BAD_CONFIG if something must be changed, TRY_AGAIN if waiting may help, else FAILED."""
-    if isinstance(error, StateError | LoadError):
-        from streamweave_lab.state.file_errors import is_outage
+    from streamweave_lab.state.outages import may_pass
 
-        # An outage is a database that is away or locked, or a full disk.
-        is_io_problem = isinstance(error.__cause__, OSError | sqlite3.OperationalError) or is_outage(error)
+    if isinstance(error, StateError | LoadError):
+        is_io_problem = isinstance(error.__cause__, OSError | sqlite3.OperationalError) or may_pass(error)
         # A StoreHeldError is never permanent: another process holds the checkpoint store, and frees it when it ends.
         is_permanent = isinstance(error.__cause__, _PERMANENT_ERRORS) and not isinstance(error, StoreHeldError)
         return Exit.TRY_AGAIN if is_io_problem and not is_permanent else Exit.BAD_CONFIG
@@ -107,7 +107,7 @@ def code_of(error: Exception) -> Exit:
     cause = error.error if isinstance(error, RunFailedError) else error
     if isinstance(cause, _PERMANENT_ERRORS):
         return Exit.BAD_CONFIG
-    return Exit.TRY_AGAIN if isinstance(cause, OSError) else Exit.FAILED
+    return Exit.TRY_AGAIN if isinstance(cause, OSError) or may_pass(cause) else Exit.FAILED
 
 
 def as_cli_options(message: str) -> str:

@@ -56,7 +56,7 @@ class Leaf:
     @property
     def takes_text(self) -> bool:
         """Whether the value can be a text, which must not be read as JSON."""
-        return bool({str, SecretStr} & set(alternatives(self.info.annotation)))
+        return bool({str, SecretStr, SecretBytes} & set(alternatives(self.info.annotation)))
 
 
 def leaves(model: type[BaseModel], prefix: str = "", live: bool = False) -> Iterator[Leaf]:

@@ -178,7 +178,10 @@ class Layers:
             elif not is_tuning(self.model, name):
                 merged.problems.append(self._unknown_name_problem(name, value, where))
                 continue
-            merged.put(name, value, layer.places[name])
+            earlier = merged.values.get(name)
+            # The secret entries of a table join the others, which may stay in the configuration file.
+            joins = isinstance(earlier, dict) and isinstance(value, dict) and layer.places[name].startswith("secret ")
+            merged.put(name, earlier | value if joins else value, layer.places[name])
 
     def _unknown_name_problem(self, name: str, value: Any, where: str) -> str:
         """Return the sentence about an unknown name, with a hint if it looks like an argument of a node."""
@@ -200,6 +203,10 @@ class Layers:
             is_empty_parent = name.startswith(f"{earlier}.") and values[earlier] is None
             if is_inside or is_empty_parent:
                 del values[earlier]
+        section = name.rpartition(".")[0]
+        # A server may be given as a bare address, which would otherwise hide a password from a later source.
+        if isinstance(values.get(section), str) and f"{section}.address" in self.leaves:
+            self.merged.put(f"{section}.address", values.pop(section), self.merged.places.pop(section))
 
     def build(self, title: str) -> Any:
         """Return the validated model. Raises: ConfigError with every problem, and with `title` as its source."""

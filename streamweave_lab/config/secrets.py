@@ -52,12 +52,12 @@ class Secrets:
         Any thread may read this dict, because it is replaced as a whole.
         """
 
-    def learn(self, config: BaseModel | None, nodes: Iterable[object] = (), texts: Iterable[str] = ()) -> None:
+    def learn(self, config: object, nodes: Iterable[object] = (), texts: Iterable[str] = ()) -> None:
         """Hide `texts` too from now on, the secrets of `config`, and those passed to the constructors of `nodes`."""
         # A connector keeps the login that was passed to its constructor in `_drawn_secrets`.
         holders = [config, *(getattr(node, "_drawn_secrets", None) for node in nodes)]
         known = self._spellings
-        long_enough = [secret for secret in (*_secrets_in(holders), *texts) if len(secret) >= SHORTEST]
+        long_enough = [secret for secret in (*secrets_in(holders), *texts) if len(secret) >= SHORTEST]
         all_secrets = {*known, *long_enough}
         longest_first = sorted(all_secrets, key=lambda secret: (-len(secret), repr(secret)))
         self._spellings = {secret: known.get(secret) or Spellings(secret) for secret in longest_first}
@@ -102,20 +102,20 @@ def _is_bare_secret(value: Any, annotation: Any) -> bool:
     return allows_secret and type(value) not in allowed_types
 
 
-def _secrets_in(value: Any) -> Iterator[str | bytes]:
+def secrets_in(value: Any) -> Iterator[str | bytes]:
     """Yield the real value of each secret in `value`, however deep."""
     match value:
         case SecretStr() | SecretBytes():
             yield value.get_secret_value()
         case BaseModel():
             for _, inner in _fields(value):
-                yield from _secrets_in(inner)
+                yield from secrets_in(inner)
         case dict():
             for inner in value.values():
-                yield from _secrets_in(inner)
+                yield from secrets_in(inner)
         case list() | tuple() | set() | frozenset():
             for inner in value:
-                yield from _secrets_in(inner)
+                yield from secrets_in(inner)
 
 
 def with_masks(text: str, secrets: Iterable[str], shortest: int = 0) -> str:

@@ -97,7 +97,7 @@ def in_file(values: Mapping[str, Any], leaf_by_name: dict[str, Leaf], aliases: M
         if leaf_by_name[name].secret and pointer in values and pointer not in leaf_by_name:
             path_text = layer.values.pop(pointer)
             if isinstance(path_text, str):
-                _read_secret(layer, name, path_text, path.parent, f"in {path.name}")
+                _read_secret(layer, leaf_by_name[name], path_text, path.parent, f"in {path.name}")
             else:
                 layer.problems.append(f"{pointer}: must be a text, the path of a file, in {path.name}")
     return layer
@@ -170,7 +170,7 @@ def in_environment(environ: Mapping[str, str], leaf_by_name: dict[str, Leaf], al
     for leaf in leaf_by_name.values():
         # A credential is only for a secret that no variable has set, or has tried to set.
         if leaf.secret and leaf.name not in layer.places and leaf.name not in layer.unreadable_secrets:
-            _read_credential(layer, leaf.name, environ.get("CREDENTIALS_DIRECTORY"))
+            _read_credential(layer, leaf, environ.get("CREDENTIALS_DIRECTORY"))
     layer.problems += _misspelt_variables(environ, leaf_by_variable)
     for variable in reserved:
         meant = _field_meant_by(variable, leaf_by_variable)
@@ -230,7 +230,7 @@ def _read_variable(
         layer.put(leaf.name, _parse_variable(environ[variable], leaf), f"environment {variable}")
     pointer = f"{variable}_FILE"
     if leaf.secret and pointer in environ and pointer not in leaf_by_variable:
-        _read_secret(layer, leaf.name, environ[pointer], Path(), f"by {pointer}")
+        _read_secret(layer, leaf, environ[pointer], Path(), f"by {pointer}")
 
 
 def _parse_variable(text: str, leaf: Leaf) -> Any:
@@ -275,19 +275,20 @@ def _misspelt_variables(environ: Mapping[str, str], leaf_by_variable: Mapping[st
 # --- Files of secrets ---
 
 
-def _read_secret(layer: Layer, name: str, path_text: str, base: Path, where: str) -> None:
-    """Read the secret field `name` from the file `path_text` into `layer`, or add a problem there.
+def _read_secret(layer: Layer, leaf: Leaf, path_text: str, base: Path, where: str) -> None:
+    """Read a secret field from the file `path_text` into `layer`, or add a problem there.
 
     A relative path starts at `base`. `where` names the source of the pointer, as "in a.toml" or "by X" do.
-    It is a problem too if this source has set the field already.
+    It is a problem too if this source has set the field already. A table or list of secrets is JSON.
     """
+    name = leaf.name
     if name in layer.values:
         layer.problems.append(f"{name}: is set both directly and as {name}_file, {where}; use only one of them")
         return
     path = base / path_text
     layer.files.append(path)
     try:
-        layer.put(name, read_secret(path), f"secret file named {where}")
+        layer.put(name, _parse_variable(read_secret(path), leaf), f"secret file named {where}")
     except ValueError as error:  # also raised for a NUL in the path
         which, hint = f"the secret file {printable(str(path), 200)}", ""
         if not _is_surely_a_path(path_text, path, base):
@@ -301,7 +302,7 @@ def _is_surely_a_path(path_text: str, path: Path, base: Path) -> bool:
     return path_text.startswith(("/", "./", "../")) or (path.parent != base and path.parent.is_dir())
 
 
-def _read_credential(layer: Layer, name: str, folder: str | None) -> None:
-    """Read the secret `name` from the `folder` in which systemd passes credentials, if it has such a file."""
-    if folder and (Path(folder) / name).is_file():
-        _read_secret(layer, name, str(Path(folder).absolute() / name), Path(), "by CREDENTIALS_DIRECTORY")
+def _read_credential(layer: Layer, leaf: Leaf, folder: str | None) -> None:
+    """Read a secret from the `folder` in which systemd passes credentials, if it has such a file."""
+    if folder and (Path(folder) / leaf.name).is_file():
+        _read_secret(layer, leaf, str(Path(folder).absolute() / leaf.name), Path(), "by CREDENTIALS_DIRECTORY")

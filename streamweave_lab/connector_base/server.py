@@ -14,10 +14,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from urllib.parse import unquote
 
-from pydantic import SecretStr, ValidationError, model_validator
+from pydantic import SecretStr, ValidationError, ValidationInfo, field_validator, model_validator
 
 from streamweave_lab.config.model import Config, live
 from streamweave_lab.errors import AwayError, ConfigError, GraphError, ServerError
+from streamweave_lab.state.logins import with_login_functions
 
 if TYPE_CHECKING:
     from ssl import SSLContext
@@ -42,6 +43,9 @@ class Server(Config):
     """Where a server is, and how to log in. It can be a field of a configuration.
 
     A user and password in the address are moved to their fields. A new password counts from the next connection on.
+
+    A password that expires may be a function without arguments. It is called for each connection, in a thread. While it
+    cannot reach a server of its own, the run waits.
     """
 
     address: str
@@ -74,6 +78,12 @@ class Server(Config):
                 if value and values.get(name) is None:
                     values[name] = unquote(value)
         return values
+
+    @field_validator("password", "token", "query", "headers", mode="before", check_fields=False)
+    @classmethod
+    def _take_functions(cls, value: Any, info: ValidationInfo) -> Any:
+        """Accept a function for a secret, also in the fields of a WebServer."""
+        return with_login_functions(str(info.field_name), value)
 
     def __str__(self) -> str:
         return re.split(r"[?#]", self.address, maxsplit=1)[0]  # without the query, which may hold a token

@@ -14,6 +14,7 @@ Connectors raise AwayError for a failure that may pass by itself, and ServerErro
 from __future__ import annotations
 
 import errno
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from contextvars import ContextVar
@@ -74,8 +75,8 @@ def lock_wait_ms(usual: int) -> int:
 
 _MAX_CAUSE_DEPTH = 10
 _NO_ROUTE = (errno.ENETDOWN, errno.ENETUNREACH, errno.EHOSTDOWN, errno.EHOSTUNREACH)
-_HANG_UP_ERRORS = ("RemoteProtocolError", "IncompleteRead", "ServerDisconnectedError")
-"""What httpx, http.client and aiohttp raise if a server hangs up. These have no OSError as their cause."""
+_HANG_UP_ERRORS = ("RemoteProtocolError", "IncompleteRead", "ServerDisconnectedError", "SSLEOFError")
+"""What httpx, http.client, aiohttp and ssl raise if a server hangs up. These have no OSError as their cause."""
 
 
 class NeverAnsweredError(StateError):
@@ -96,7 +97,7 @@ def may_pass(error: BaseException) -> bool:
     """Return whether trying again may help: a server is away, locked or busy, a connection broke, or a disk is full."""
     if isinstance(error, ServerError):
         return False
-    return is_outage(error) or _is_connection_error(error, _MAX_CAUSE_DEPTH)
+    return is_outage(error) or _is_connection_error(error)
 
 
 def status_may_pass(status: int) -> bool:
@@ -116,23 +117,28 @@ def http_status_of(error: BaseException) -> int | None:
     return status if isinstance(status, int) else None
 
 
-def _is_connection_error(error: BaseException | None, depth: int) -> bool:
-    """Return whether an error, or one of its causes up to `depth`, is a failed connection or a temporary HTTP status.
+def wrapped_errors(error: BaseException | None, depth: int = _MAX_CAUSE_DEPTH) -> Iterator[BaseException]:
+    """Yield an error and those behind it. Clients of HTTP wrap the system's error in classes of their own."""
+    if error is not None and depth:
+        yield error
+        context = None if error.__suppress_context__ else error.__context__
+        wrapped = next((each for each in error.args if isinstance(each, BaseException)), None)
+        yield from wrapped_errors(error.__cause__ or context or wrapped, depth - 1)
 
-    The causes count because clients of HTTP wrap the system's error in classes of their own.
-    """
-    if error is None or not depth:
-        return False
-    if isinstance(error, ConnectionError | TimeoutError | gaierror) or type(error).__name__ in _HANG_UP_ERRORS:
-        return True
-    if isinstance(error, OSError) and error.errno in _NO_ROUTE:
-        return True
-    if (status := http_status_of(error)) is not None:  # the last answer decides, whatever went wrong before it
-        return status_may_pass(status)
-    context = None if error.__suppress_context__ else error.__context__
-    cause = error.__cause__ or context
-    wrapped = next((each for each in error.args if isinstance(each, BaseException)), None)
-    return _is_connection_error(cause or wrapped, depth - 1)
+
+def _is_connection_error(error: BaseException) -> bool:
+    """Return whether an error, or one behind it, is a failed connection or a temporary HTTP status."""
+    kafka = sys.modules.get("confluent_kafka")  # if it is not imported, the error cannot be one of its own
+    for each in wrapped_errors(error):
+        if isinstance(each, ConnectionError | TimeoutError | gaierror) or type(each).__name__ in _HANG_UP_ERRORS:
+            return True
+        if isinstance(each, OSError) and each.errno in _NO_ROUTE:
+            return True
+        if (status := http_status_of(each)) is not None:  # the last answer decides, whatever went wrong before it
+            return status_may_pass(status)
+        if isinstance(each, getattr(kafka, "KafkaException", ())):
+            return any(f"code={name}," in str(each) for name in ("_TRANSPORT", "_ALL_BROKERS_DOWN", "_TIMED_OUT"))
+    return False
 
 
 def never_answered(error: BaseException) -> bool:

@@ -62,13 +62,14 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
             phase="over", complete=is_clean and not dropped, seconds=seconds, dropped=dropped, held_by=held_by
         )
     if failed is not None or error is not None:
-        why = str(error) if failed is None else error_of(failed)
+        why = summary = str(error) if failed is None else error_of(failed)
         code = None if error is None else problem_code(error)
         if failed is not None and (event := failure_of(failed)) is not None:
             code = event.code
             if event.node:
                 events.adopt(event)  # copy the shard's event about the failed node into the run's events
-        events.add("run.failed", f"{why}; {losses_sentence}", level="error", dropped=dropped, quotes=why, code=code)
+                summary = f"failed in {event.node}"  # logs write this as it is, and the error may quote an item
+        events.add("run.failed", f"{summary}; {losses_sentence}", level="error", dropped=dropped, quotes=why, code=code)
         changes |= {"state": "failed", **readiness(reason("failed", f"failed: {why}"))}
     elif wanted == "drain" and is_clean:
         events.drained(losses)

@@ -20,6 +20,7 @@ from confluent_kafka import KafkaError, KafkaException
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.kafka.server import KafkaServer, client_settings
 from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.state.logins import LoginFunction
 
 C = TypeVar("C")
 R = TypeVar("R")
@@ -28,6 +29,11 @@ REQUEST_TIMEOUT_SECONDS = 8.0
 """Seconds for which a request may go without an answer."""
 _ALL_DOWN_GRACE_SECONDS = 1.0
 """How long to go on waiting once all brokers are down. A host may have another address, which librdkafka tries next."""
+_FRESH_LOGIN_SECONDS = 3.0
+"""A login that is refused within this time is wrong. An older one may have expired, so new clients try again.
+
+librdkafka repeats a request that a token server answers with 503 or the like, and reports that only after this time.
+"""
 
 # Names of errors. Those with a leading underscore come from librdkafka itself, and the others from a broker.
 _TEMPORARY_ERRORS = {
@@ -48,6 +54,11 @@ _MISSING_TOPIC_ERRORS = {
 }
 # A broker that goes down during a handshake causes the same codes as one that refuses, so the words must decide.
 _BROKEN_OFF = re.compile(r"Local: (Broker transport failure|Timed out|Broker handle destroyed)|Disconnected")
+_NO_TOKEN = "Failed to acquire SASL OAUTHBEARER token"  # noqa: S105 - librdkafka's words
+_TOKEN_SERVER_AWAY = re.compile(
+    r"token: (?![{<]).*(onnect|resolve|imed out|Empty reply|(Recv|Send) failure|eof|callback)"
+)
+"""What curl says if it gets no answer, and confluent-kafka if `oauth_cb` raises. JSON or HTML is a server's answer."""
 _BAD_CERTIFICATE = re.compile(r"certificate|unknown ca", re.IGNORECASE)
 _NOISE = re.compile(r"^\S+: |SASL authentication error: |error:\w+:SSL routines::|(: broker certif| \(after \d).*")
 """The parts of librdkafka's messages that are left out of ours, such as the broker's name and timings."""
@@ -58,15 +69,17 @@ class Clients:
 
     def __init__(self, server: KafkaServer) -> None:
         self.server = server
-        self._refusal_error: ServerError | None = None
+        self._refusal_error: AwayError | ServerError | None = None
         """Set once the login or a certificate was refused."""
         self._last_problem = ""
         """The last problem that the callback was told; empty after a request has succeeded."""
         self._all_down_at = inf
         """When all brokers were reported to be down; inf if they were not."""
+        self._made_at = inf
+        """When the last client was made."""
 
     def make(self, client_type: Callable[[dict[str, Any]], C], defaults: Mapping[str, Any] = {}, **fixed: Any) -> C:
-        """Return a new client, such as a Consumer. Raises: ServerError.
+        """Return a new client, such as a Consumer. Raises: AwayError; ServerError.
 
         The server's `options` override `defaults`, but not the `fixed` settings, in whose names "_" stands for ".".
         """
@@ -79,9 +92,11 @@ class Clients:
             )
         except KafkaException as error:
             raise ServerError(f"the settings for Kafka at {self.server} are wrong: {error.args[0].str()}") from None
+        finally:
+            self._made_at = SYSTEM_CLOCK.now()
 
     def raise_if_refused(self) -> None:
-        """Raise ServerError if a broker has refused the login, or its certificate was refused."""
+        """Raise ServerError if the login or a certificate was refused; AwayError if the login may only have expired."""
         if self._refusal_error is not None:
             raise self._refusal_error
 
@@ -132,10 +147,22 @@ class Clients:
         if name == "_ALL_BROKERS_DOWN":
             self._all_down_at = min(self._all_down_at, SYSTEM_CLOCK.now())
         elif name == "_AUTHENTICATION" and not _BROKEN_OFF.search(sentence):
-            remedy = "check user, password and mechanism"
-            self._refusal_error = ServerError(f"Kafka at {self.server} refuses the login: {sentence}; {remedy}")
+            self._on_failed_login(sentence)
         elif name == "_SSL" and _BAD_CERTIFICATE.search(sentence):
             remedy = "check the host's name, ca_file and cert_file"
             self._refusal_error = ServerError(f"TLS to Kafka at {self.server} fails: {sentence}; {remedy}")
         else:
             self._last_problem = sentence
+
+    def _on_failed_login(self, sentence: str) -> None:
+        """Remember that a client has got no token, or that a broker has refused its login."""
+        server = self.server
+        is_old = SYSTEM_CLOCK.now() > self._made_at + _FRESH_LOGIN_SECONDS or "re-authentication" in sentence
+        has_oauth = "OAUTHBEARER" in server.options.values()
+        if _NO_TOKEN in sentence and (is_old or _TOKEN_SERVER_AWAY.search(sentence)):
+            self._last_problem = sentence  # the client goes on with the token that it has, and asks again
+        elif is_old and (has_oauth or isinstance(server.password, LoginFunction)):
+            self._refusal_error = AwayError(f"Kafka at {server} wants a new login: {sentence}")
+        else:
+            remedy = "check the options for OAuth" if has_oauth else "check user, password and mechanism"
+            self._refusal_error = ServerError(f"Kafka at {server} refuses the login: {sentence}; {remedy}")

@@ -10,7 +10,9 @@ from typing import Any, Literal
 
 from pydantic import Field, SecretStr, field_validator
 
+from streamweave_lab.config.secrets import revealed
 from streamweave_lab.connector_base.server import Server
+from streamweave_lab.state.logins import LoginFunction, present_login
 
 Option = bool | int | float | str | SecretStr
 
@@ -34,7 +36,8 @@ class KafkaServer(Server):
     """Where a cluster of Kafka is, and how to log in. It can be a field of a configuration.
 
     `address` is "host:port", or several with commas. A `user` or a certificate turns TLS on. `options` passes
-    further settings to librdkafka.
+    further settings to librdkafka. For OAuth these may include `oauth_cb`, the function that confluent-kafka calls for
+    a token and its time of expiry. `password` may be a function without arguments.
     """
 
     tls: bool | None = None
@@ -52,6 +55,13 @@ class KafkaServer(Server):
             raise ValueError('the address must be "host:port", or several with commas; a KafkaServer has the login')
         return ",".join(brokers)
 
+    @field_validator("options", mode="before")
+    @classmethod
+    def _take_token_function(cls, options: Any) -> Any:
+        if isinstance(options, dict) and callable(options.get("oauth_cb")):
+            return options | {"oauth_cb": LoginFunction("oauth_cb", options["oauth_cb"])}
+        return options
+
     @field_validator("options")
     @classmethod
     def _check_options(cls, options: dict[str, Option]) -> dict[str, Option]:
@@ -65,20 +75,23 @@ class KafkaServer(Server):
 
 
 def client_settings(server: KafkaServer) -> dict[str, Any]:
-    """Return the settings that every client of a server needs. They hold unmasked secrets, so never show them."""
+    """Return the settings for one new client. They hold unmasked secrets, so never show them.
+
+    Raises: AwayError or ServerError if a function for the login fails.
+    """
     has_login = server.user is not None
     has_tls = server.tls
     if has_tls is None:
         has_tls = bool(has_login or server.ca_file or server.cert_file)
     transport = "ssl" if has_tls else "plaintext"
     key_file = server.key_file or server.cert_file
-    settings = {
+    settings: dict[str, Any] = {
         "bootstrap.servers": server.address,
         "client.id": "streamweave",
         "security.protocol": f"sasl_{transport}" if has_login else transport,
         "sasl.mechanisms": server.mechanism if has_login else None,
         "sasl.username": server.user,
-        "sasl.password": server.password,
+        "sasl.password": present_login(server.password),
         "ssl.ca.location": str(server.ca_file) if server.ca_file else None,
         "ssl.certificate.location": str(server.cert_file) if server.cert_file else None,
         "ssl.key.location": str(key_file) if key_file else None,
@@ -89,8 +102,8 @@ def client_settings(server: KafkaServer) -> dict[str, Any]:
         "log_level": 0,  # librdkafka would write to stderr
         **server.options,
     }
-    return {
-        name: value.get_secret_value() if isinstance(value, SecretStr) else value
-        for name, value in settings.items()
-        if value is not None
-    }
+    if isinstance(function := settings.get("oauth_cb"), LoginFunction):
+        # The first token is fetched here. If that failed in the client, it would wait for 10 s, and not say why.
+        first = [function.call(revealed(settings.get("sasl.oauthbearer.config")))]
+        settings["oauth_cb"] = lambda config: first.pop() if first else function.call(config)
+    return {name: revealed(value) for name, value in settings.items() if value is not None}

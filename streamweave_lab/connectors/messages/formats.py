@@ -6,13 +6,15 @@ schema registry. If that server fails, the message is not to blame, and must not
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
+from ssl import SSLError
 from typing import Any, Literal
 
 from streamweave_lab.errors import AwayError, GraphError, ServerError
 from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.showing import show, show_error
-from streamweave_lab.state.outages import http_status_of, may_pass
+from streamweave_lab.state.outages import http_status_of, may_pass, wrapped_errors
 from streamweave_lab.typehints import signature_of
 
 Format = Literal["json", "text", "bytes"] | Callable[..., Any]
@@ -33,8 +35,22 @@ def as_server_error(error: BaseException) -> AwayError | ServerError | None:
     """
     if may_pass(error):  # it is temporary, like a lost connection
         return AwayError(f"the function in format= cannot reach its server ({show_error(error)})", backoff=True)
-    if http_status_of(error) in (401, 403, 407):
-        return ServerError(f"the function in format= is refused by its server ({show_error(error)}); check its login")
+    if remedy := next(filter(None, map(_remedy_for_server, wrapped_errors(error))), None):
+        return ServerError(f"the function in format= is refused by its server ({show_error(error)}); {remedy}")
+    return None
+
+
+def _remedy_for_server(error: BaseException) -> str | None:
+    """Return what to do about an error that no message can cause; None for any other error."""
+    status = http_status_of(error) or 0
+    if status in (401, 403, 407):
+        return "check its login"
+    # A registry that lacks a message's schema answers 404 with a code of its own, such as 40403.
+    is_no_registry = status == 404 and getattr(error, "error_code", None) in (-1, 404)
+    is_wrong_address = is_no_registry or 300 <= status < 400 or status in (405, 501, 505)
+    transport_error = getattr(sys.modules.get("httpx"), "TransportError", ())
+    if is_wrong_address or isinstance(error, (SSLError, ServerError, transport_error)):
+        return "check its address, its proxy and the certificates"
     return None
 
 

@@ -28,9 +28,11 @@ from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.config.secrets import revealed
 from streamweave_lab.connectors.mqtt.server import MQTTServer
 from streamweave_lab.connectors.mqtt.takeovers import TakeoverDetector
 from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.state.logins import present_login
 
 MAX_UNACKNOWLEDGED = 65_535
 """How many messages the broker may send before one is acknowledged. MQTT allows no more."""
@@ -119,7 +121,7 @@ class Connection:
             if reason.value in _TEMPORARY_REFUSALS:
                 raise AwayError(sentence)
             if reason.value != _UNKNOWN_VERSION or not self.is_version_5:
-                raise ServerError(f"{sentence}; check the user, the password and the client id")
+                raise ServerError(f"{sentence}; check the user, the password and the client id {client_id!r}")
             self.is_version_5 = False
 
     def _connect(self, session_seconds: int) -> Any:
@@ -167,7 +169,7 @@ class Connection:
         client.on_disconnect = self._on_disconnect
         server = self.server
         if server.user is not None or server.password is not None:
-            client.username_pw_set(server.user or "", server.password.get_secret_value() if server.password else None)
+            client.username_pw_set(server.user or "", revealed(present_login(server.password)) or None)
         options: dict[str, Any] = {}
         if self.is_version_5:
             options["clean_start"] = not session_seconds
@@ -326,7 +328,7 @@ def _make_properties(packet: int, **values: Any) -> Properties:
     return properties
 
 
-def is_mosquitto(server: MQTTServer) -> bool:
+def is_mosquitto(server: MQTTServer, *, may_demand_id: bool) -> bool:
     """Return whether a broker says that it is Mosquitto.
 
     Some brokers disconnect a client that asks for their version, so this uses a connection of its own.
@@ -337,6 +339,10 @@ def is_mosquitto(server: MQTTServer) -> bool:
         connection = Connection(server, new_client_id())
     except ServerError:
         return False
+    except AwayError as error:
+        if may_demand_id and isinstance(error.__cause__, ConnectionResetError | ssl.SSLEOFError):
+            return False  # such a broker may hang up on any other client id, without an answer
+        raise
     # The version is a retained message, so it arrives before the answer to the unsubscribe, or not at all.
     connection.client.on_unsubscribe = lambda *answer: unsubscribe_answers.append(answer)
     connection.client.subscribe(topic)

@@ -83,9 +83,10 @@ class SessionReader(SplitReader):
         self._inbox: Inbox | None = None
 
         self._has_subscribed = False
-        self._requested_topics: list[str] = []
-        self._subscribe_answer: list[Any] | None = None
-        """The broker's reason code for each of `_requested_topics`, from its answer until that is checked."""
+        self._requested_topics: dict[int | None, str] | None = None
+        """The filter of each SUBSCRIBE by its packet id, until all answers are checked."""
+        self._subscribe_answers: dict[int | None, Any] = {}
+        """The broker's reason code, by packet id."""
         self._has_seen_packet_id = False
         """Whether this connection has delivered a message with a packet id."""
 
@@ -137,6 +138,7 @@ class SessionReader(SplitReader):
         client = source.client_id or new_client_id()
         if source.client_id and not self._is_session_kept:  # it must not take the session of a run with a store
             client += f"-{token_hex(4)}"
+            source._warn_of_changed_id(client)
         if earlier is not None:
             can_adopt_session = source.client_id is None and set(earlier["topics"]) == set(source.topics)
             if can_adopt_session or earlier["client"] == client:
@@ -182,9 +184,10 @@ class SessionReader(SplitReader):
         may_subscribe = not self._has_store or source._saved_client_id == self._position["client"]
         if may_subscribe and not self._has_subscribed:
             self._subscribe()
-        if self._subscribe_answer is not None:
-            reasons, self._subscribe_answer = self._subscribe_answer, None
-            for topic, reason in zip(self._requested_topics, reasons, strict=True):
+        if self._requested_topics is not None and len(self._subscribe_answers) == len(self._requested_topics):
+            requested, self._requested_topics = self._requested_topics, None
+            for packet_id, topic in requested.items():
+                reason = self._subscribe_answers[packet_id]
                 if reason.value == OVER_QUOTA:
                     raise AwayError(f"the broker {self._server} takes no more subscriptions now", backoff=True)
                 if reason.value != 1:  # the QoS that is granted, or a code of failure
@@ -199,7 +202,7 @@ class SessionReader(SplitReader):
         old_topics = self._position["topics"]
         # MQTT 3.1.1 would send the retained messages again for a topic that is subscribed to already.
         asks_for_all = connection.is_version_5 or source._is_session_new
-        self._requested_topics = [topic for topic in source.topics if asks_for_all or topic not in old_topics]
+        new_topics = [topic for topic in source.topics if asks_for_all or topic not in old_topics]
         options: Any
         if not connection.is_version_5:
             options = 1  # only the QoS
@@ -210,18 +213,16 @@ class SessionReader(SplitReader):
         dropped_topics = [topic for topic in old_topics if topic not in source.topics]
         with connection.lock:
             connection.client.on_subscribe = self._on_subscribed
-            if dropped_topics:
-                connection.client.unsubscribe(dropped_topics)
-            if self._requested_topics:
-                connection.client.subscribe([(topic, options) for topic in self._requested_topics])
-            else:
-                self._subscribe_answer = []
+            # Each filter has its own packet: brokers limit a packet's size, and AWS IoT Core takes only 8 in one.
+            for topic in dropped_topics:
+                connection.client.unsubscribe(topic)
+            self._requested_topics = {connection.client.subscribe([(each, options)])[1]: each for each in new_topics}
         connection.flush()
         self._has_subscribed = True
 
-    def _on_subscribed(self, _client: Any, _userdata: Any, _packet_id: int, reasons: Any, _properties: Any) -> None:
+    def _on_subscribed(self, _client: Any, _userdata: Any, packet_id: int, reasons: Any, _properties: Any) -> None:
         """Keep the broker's answer. paho calls this in the inbox's thread."""
-        self._subscribe_answer = reasons
+        self._subscribe_answers[packet_id] = reasons[0]
 
     def close(self) -> None:
         """Disconnect. The session of a run without a store ends with that run."""
@@ -317,7 +318,8 @@ class SessionReader(SplitReader):
 
         With MQTT 3.1.1, it also skips an id for a message that fits two filters.
         """
-        return (self._connection.is_version_5 or len(self._source.topics) == 1) and is_mosquitto(self._server)
+        numbers_each_once = self._connection.is_version_5 or len(self._source.topics) == 1
+        return numbers_each_once and is_mosquitto(self._server, may_demand_id=bool(self._source.client_id))
 
     def backlogs(self) -> Mapping[str, int]:
         """Return how many messages have arrived and were not read. The broker does not say what it has queued."""

@@ -50,7 +50,8 @@ class MQTT(MessageSource[T, MQTTServer]):
     and warns of that.
 
     Give `client_id` only if the broker demands a certain one. Two runs with a store must never share it: they would
-    take each other's messages, and warn with `source.client_id_shared`.
+    take each other's messages, and warn with `source.client_id_shared`. For that reason a run without a store adds
+    random letters to it, and warns with `source.client_id_changed`.
 
     A payload such as `21.5` has no event time. With `envelope=True, time="time"` it gets the time of its arrival, and
     you can use `sw.mean("value")` with `key="topic"`. Messages that were queued during a restart then fall into the
@@ -68,7 +69,7 @@ class MQTT(MessageSource[T, MQTTServer]):
     _is_session_new = False
     """Whether the next subscription must ask for the retained messages."""
     _has_connected = False
-    _has_warned_of_qos_0 = False
+    _has_warned_of_qos_0 = _has_warned_of_changed_id = False
 
     def __init__(
         self,
@@ -177,6 +178,16 @@ class MQTT(MessageSource[T, MQTTServer]):
     def _goes_far_back(self) -> bool:
         """Return whether an older checkpoint brings messages back. No: the broker forgets acknowledged ones."""
         return False
+
+    def _warn_of_changed_id(self, client_id: str) -> None:
+        """Warn once, before connecting: a broker whose rights go by the id may hang up or send nothing, silently."""
+        if not self._has_warned_of_changed_id:
+            self._has_warned_of_changed_id = True
+            self._warn(
+                "source.client_id_changed",
+                f"this run has no store, so it connects with an id such as {client_id!r}, and leaves the session of a "
+                f"deployed run alone; if the broker demands exactly {self.client_id!r}, give the run a store",
+            )
 
     def _warn_of_qos_0(self) -> None:
         """Warn once that messages come with QoS 0. Their topic is a part of the item, and may be confidential."""

@@ -14,7 +14,9 @@ from typing import TYPE_CHECKING, Any
 import redis
 from redis.connection import parse_url
 
+from streamweave_lab.config.secrets import revealed
 from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.state.logins import present_login
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.redis.server import RedisServer
@@ -60,8 +62,7 @@ class Connection:
                 "ssl_certfile": server.cert_file,
                 "ssl_keyfile": server.key_file,
             }
-        password = server.password.get_secret_value() if server.password else None
-        self._connection = connection_type(username=server.user or None, password=password, **options)
+        self._connection = connection_type(username=server.user or None, **options)
 
     def execute(self, *command: str | bytes | int) -> Any:
         """Return the answer to one command."""
@@ -74,6 +75,8 @@ class Connection:
         the answer to EXEC.
         """
         connection = self._connection
+        if not connection.is_connected:
+            connection.password = revealed(present_login(self.server.password)) or None
         try:
             connection.send_packed_command(connection.pack_commands(commands))
             return list(map(self._read_answer, commands))
@@ -110,7 +113,7 @@ class Connection:
         if isinstance(error, redis.InvalidResponse):
             return ServerError(f"{self.server} does not answer as Redis does; correct the address")
         remedy = f"; {_REMEDIES[code]}" if code in _REMEDIES else ""
-        return ServerError(f"{self.server} answers: {reason}{remedy}")
+        return ServerError(f"{self.server} refuses a command ({reason}){remedy}")
 
     def not_a_stream_error(self, key: str, kind: bytes) -> ServerError:
         """Return the error for a key that is not a stream. `kind` is its type, as Redis names it."""

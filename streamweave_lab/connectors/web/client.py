@@ -226,13 +226,16 @@ class WebClient:
             server_name = f"{url.host} (to which {self.server} points; it gets no credentials)"
         headers = httpx.Headers(_DEFAULT_HEADERS)
         headers.update(httpx.Headers(extra_headers, encoding="utf-8"))
+        server = self.server._with_present_login()
         if is_home:
-            headers.update(self.server.request_headers())
+            headers.update(server.request_headers())
+            if server.query and server.query is not self.server.query:  # it has come from a function
+                url = url.copy_merge_params(server.query.get_secret_value())
         seconds = self.server.timeout
         timeout = httpx.Timeout(seconds, connect=min(seconds, _CONNECT_SECONDS)).as_dict()
         request = httpx.Request(method, url, headers=headers, content=body, extensions={"timeout": timeout})
         with _translating_errors(server_name):
-            return Answer(self._transport(url).handle_request(request), url, server_name, self.server)
+            return Answer(self._transport(url).handle_request(request), url, server_name, server)
 
     def _transport(self, url: httpx.URL) -> httpx.HTTPTransport:
         if (origin := _origin(url)) not in self._transports:

@@ -20,6 +20,8 @@ from streamweave_lab.config.model import live
 from streamweave_lab.config.secrets import Secrets, with_masks
 from streamweave_lab.connector_base.server import Server
 from streamweave_lab.durations import seconds_if_duration
+from streamweave_lab.errors import ServerError
+from streamweave_lab.state.logins import LoginFunction, present_login
 
 _HEADER_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
 _HEADER_VALUE = re.compile(r"[ -~\t]*")
@@ -37,6 +39,9 @@ class WebServer(Server):
 
     They are sent only to the scheme, host and port of the address. Its query may have a key, so it is a secret too, and
     so is its path from the first part that looks like a webhook's key: 20 or more characters, with letters and digits.
+
+    `token`, `password`, `query` and the values of `headers` may be functions without arguments. They are called for
+    each request, so let them keep a token for as long as it is valid.
     """
 
     token: SecretStr | None = live(None)
@@ -68,6 +73,8 @@ class WebServer(Server):
         parts = {"address": address}
         if match := _KEY_IN_PATH.fullmatch(address):
             parts["address"], parts["path_key"] = match.groups()
+        if query and callable(values.get("query")):
+            raise ValueError("the address has a query too; let the function for query return all parameters")
         if query:
             parts["query"] = query
         return values | parts
@@ -95,10 +102,19 @@ class WebServer(Server):
     def __str__(self) -> str:
         return self.address + ("…" if self.path_key else "")
 
+    def _with_present_login(self) -> Self:
+        """Return a copy for one request, with the results of its functions. Raises: AwayError; ServerError."""
+        server = self.model_copy(update=present_login(dict(self)))
+        if not all(map(_HEADER_VALUE.fullmatch, server.request_headers().values())):
+            raise ServerError(f"a function for a token or header of {self} must return one line of ASCII")
+        return server
+
     def url(self) -> str:
         """Return the address with its query. Never show it."""
         address = self.address + (self.path_key.get_secret_value() if self.path_key else "")
-        return f"{address}?{self.query.get_secret_value()}" if self.query else address
+        if not self.query or isinstance(self.query, LoginFunction):
+            return address
+        return f"{address}?{self.query.get_secret_value()}"
 
     def request_headers(self) -> dict[str, str]:
         """Return the headers for a request to this server, with its credentials. Never show them."""

@@ -94,11 +94,16 @@ def redact_error(redact: Redact, error: BaseException) -> str:
         return show_error(error)
     # An Advice is an error of this package that quotes outside text only in parentheses.
     if isinstance(error, Advice):
-        return re.sub(r" \(.*\)", "", show_error(error), flags=re.DOTALL)
+        return without_quotes(show_error(error))
     text = "<not shown: the graph redacts>"
     if isinstance(error, OSError) and error.errno is not None:
         text = repr(os.strerror(error.errno))
     return f"{type(error).__name__}({text})"
+
+
+def without_quotes(advice: str) -> str:
+    """Return the text of an `Advice` without what stands in parentheses, also if it was cut off inside them."""
+    return re.sub(r" \(.*(\)|…$)", "", advice, flags=re.DOTALL)
 
 
 def redact_traceback(redact: Redact, error: BaseException) -> str:

@@ -4,7 +4,8 @@ A Log wraps each event in a Record and passes it through a RepeatLimiter. Then `
 function of PROFILES renames the keys for the chosen log schema.
 
 *Items* are the user's data that flows through a run, and may be private. The text of an error often quotes the item
-that caused it. So unless a log was opened with `items`, messages name only the type of an error.
+that caused it. So unless a log was opened with `items`, messages name only the type of an error. The package's
+own sentences about a server stay, without what they quote from it.
 """
 
 from __future__ import annotations
@@ -18,7 +19,8 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
-from streamweave_lab.graph.items.redaction import QUOTE_NO_ITEM
+from streamweave_lab.errors import AwayError, GapError, ServerError
+from streamweave_lab.graph.items.redaction import QUOTE_NO_ITEM, without_quotes
 from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.ops.identity import instance_id, resource, service_name
 from streamweave_lab.status.document import EventStatus
@@ -36,6 +38,8 @@ _TRACEBACK_FRAME = re.compile(
 
 _ERRORS_WITHOUT_ITEMS = frozenset(f"{kind.__module__}.{kind.__qualname__}" for kind in QUOTE_NO_ITEM)
 """The full names of the package's errors whose text never contains an item."""
+_ERRORS_OF_SERVERS = tuple(f"{kind.__name__}: " for kind in (AwayError, GapError, ServerError))
+"""How an event names the errors in which connectors quote outside text only in parentheses."""
 _IO_FOLDERS = tuple(f"{PACKAGE_FOLDER / package}{os.sep}" for package in ("connector_base", "connectors", "state"))
 """The packages whose errors from the system are about a file or a database, and never quote an item."""
 
@@ -109,6 +113,8 @@ def message(event: EventStatus, *, items: bool) -> str:
     may_quote = event.event.startswith("node.") and event.event != "node.hanging"  # a hang has no error
     if items or not may_quote or _quotes_no_item(event.traceback):
         return event.message
+    if event.error and event.error in event.message and _is_about_server(event.error, event.traceback):
+        return event.message.replace(event.error, without_quotes(event.error))
     # The pattern turns ": ValueError(…" and all after it into ": ValueError".
     redacted = _ERROR_REPR.sub(r": \1", _message_with_error_type(event))
     # After a failed node the log may be all that is left of a service, so the message says how to see more.
@@ -149,6 +155,12 @@ def _quotes_no_item(traceback: str | None) -> bool:
     is_os_error = isinstance(builtin, type) and issubclass(builtin, OSError)
     is_from_system = is_os_error or origin.error_type == "sqlite3.OperationalError"
     return is_from_system and origin.path.startswith(_IO_FOLDERS)
+
+
+def _is_about_server(error: str, traceback: str | None) -> bool:
+    """Return whether one of our connectors has raised this about its server. A user's ServerError may quote an item."""
+    origin = _find_origin(traceback)
+    return origin is not None and origin.path.startswith(_IO_FOLDERS) and error.startswith(_ERRORS_OF_SERVERS)
 
 
 def raised(traceback: str | None) -> tuple[str | None, str | None]:

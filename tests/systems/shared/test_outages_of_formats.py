@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import socket
+import ssl
 import urllib.error
 
 import httpx
@@ -25,8 +26,8 @@ def _short_pauses(monkeypatch):
     monkeypatch.setattr(outages, "SAY_AFTER", 0.0)
 
 
-def of_registry(status):
-    return SchemaRegistryError(status, -1, "not now")
+def of_registry(status, code=-1):
+    return SchemaRegistryError(status, code, "not now")
 
 
 def of_httpx(status):
@@ -71,13 +72,24 @@ def test_a_server_without_a_name_or_a_route_may_come_back(error):
 
 def test_a_source_waits_for_what_may_pass_and_then_refuses_only_the_message_that_is_to_blame():
     assert read(numbers(3), format=Registry(of_registry(503), of_registry(429))) == ([0, 1, 2], [])
-    good, (bad,) = read(numbers(3), format=Registry(of_registry(503), of_registry(404)))
+    good, (bad,) = read(numbers(3), format=Registry(of_registry(503), of_registry(404, 40403)))
     assert (good, bad.item) == ([0, 2], b"1")
 
 
 def test_a_refused_login_fails_the_source_and_blames_no_message():
     with pytest.raises(RunFailedError, match=r"format= is refused by its server.*401.*check its login"):
         read(numbers(3), format=Registry(of_registry(503), of_registry(401)))
+
+
+@pytest.mark.parametrize(
+    "error",
+    [OSError(ssl.SSLCertVerificationError()), httpx.ProxyError("403"), of_registry(404, 404), of_registry(302)],
+)
+def test_a_bad_certificate_proxy_or_address_fails_source_and_sink_and_blames_no_message(error):
+    with pytest.raises(RunFailedError, match="check its address, its proxy and the certificates"):
+        read(numbers(3), format=Registry(error))
+    with pytest.raises(RunFailedError, match="check its address, its proxy and the certificates"):
+        write(range(3), format=Registry(error))
 
 
 def test_a_source_stays_not_ready_although_its_own_server_answers():

@@ -112,6 +112,42 @@ def test_a_field_for_the_next_page_that_the_first_page_lacks_is_reported(serve):
     assert "next_url" in said
 
 
+@pytest.mark.parametrize("next_page", ["next", lambda page: page["next"]])
+@pytest.mark.parametrize("wanted", [set(), {"api_key"}, {"api_key", "status"}])
+def test_a_next_link_gets_the_parameters_that_its_api_wants(serve, wanted, next_page):
+    def answer(request):
+        page = int(request.query.get("page", 0))
+        if page and set(request.query) != {"page", *wanted}:
+            return Reply(status=400)
+        return {"rows": [page], "next": f"/?page={page + 1}" if page < 5 else None}
+
+    site = serve(answer)
+    assert once(f"{site.address}?status=any&api_key={KEY}", items="rows", next_page=next_page) == ([*range(6)], [])
+    assert len(site.requests) <= 6 + 2
+
+
+def test_a_link_of_the_server_gets_the_key_and_no_filter(serve):
+    site = serve(in_turn(Reply([1], headers={"Link": "</?after=1>; rel=next"}), [2]))
+    assert once(f"{site.address}?offset=0&api_key={KEY}") == ([1, 2], [])
+    assert site.requests[1].query == {"after": "1", "api_key": KEY}
+
+
+@pytest.mark.filterwarnings("ignore:.*names a next page:RuntimeWarning")
+@pytest.mark.parametrize(
+    ("page", "names"),
+    [
+        ({"next": "/2"}, ["next"]),
+        ({"@odata.nextLink": "/2"}, ["@odata.nextLink"]),
+        ({"meta": {"next_cursor": "a"}}, ["meta.next_cursor"]),
+        ({"has_more": True}, ["has_more"]),
+        ({"next": None, "has_more": False, "next_departure": "12:00"}, []),
+    ],
+)
+def test_a_next_page_in_the_answer_that_is_not_read_is_reported(serve, page, names):
+    run = graph_of(c.HTTP("api", serve(in_turn(page)).address, follow=False)).run_to_end()
+    assert [each.message.split("'")[1] for each in run.events if each.event == "source.one_page"] == names
+
+
 def test_a_next_page_on_another_origin_gets_no_credentials(serve):
     other = serve(in_turn([2]))
     site = serve(in_turn(Reply([1], headers={"Link": f"<{other.address}/2>; rel=next"})))

@@ -7,7 +7,7 @@ contains them. The engine calls the private methods, which override those of `De
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING, Literal
 
@@ -29,7 +29,8 @@ class PostgresTable(DestinationSink):
     """Writes every item as a row of a PostgreSQL table, effectively once. Needs the extra `postgres`.
 
     `url` is like "postgresql://user@host/database"; see `PostgresStore` for the places where the password may be.
-    `table` may begin with a schema, as in "flights.delays".
+    `table` may begin with a schema, as in "flights.delays". `password` is a function that is called for each
+    connection, for a password that expires.
 
     **Items** are mappings, NamedTuples, dataclasses or pydantic models. `columns` names the fields to write, or maps
     them to SQL types such as {"delay": "REAL NOT NULL"}. Without it, the fields of the first item are the columns. The
@@ -78,11 +79,12 @@ class PostgresTable(DestinationSink):
         *,
         key: str | Sequence[str] | None = None,
         mode: Literal["new", "append", "replace"] | None = None,
+        password: Callable[[], str] | None = None,
     ) -> None:
         super().__init__(name)
         with needing("PostgresTable", "postgres"):
             from streamweave_lab.state.stores.postgres.session import Session
-        self._session = Session(url, patient=False)  # a call fails soon if the server is away or locked
+        self._session = Session(url, patient=False, password=password)  # it fails soon if the server is away or locked
         self.table = table
         self.columns = None if columns is None else with_types(columns)  # SQL types by name; "" for none
         self.key = key_columns(key)

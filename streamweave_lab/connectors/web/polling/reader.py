@@ -24,7 +24,7 @@ from streamweave_lab.connectors.messages.decoding import Decoder
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.web.client import Answer, TooLargeError, WebClient
 from streamweave_lab.connectors.web.polling.cursor import NewRows, Row
-from streamweave_lab.connectors.web.polling.pages import Pages, checked_address, next_link
+from streamweave_lab.connectors.web.polling.pages import Pages, checked_address, next_field, next_link
 from streamweave_lab.errors import ServerError, user_failure
 from streamweave_lab.graph.items.iterators import collected
 from streamweave_lab.showing import how_many, show, show_error
@@ -118,7 +118,9 @@ class PollReader(SplitReader):
         if not isinstance(params, Mapping | None):
             raise TypeError(f'{source!r}: params= must return a dict such as {{"since": cursor}}, not {show(params)}')
         rows = NewRows(source.cursor, source.key, cursor, position["seen"], position.get("recent"), start=source.start)
-        return Poll(Pages(self._client, params or {}), rows, SYSTEM_CLOCK.now())
+        return Poll(
+            Pages(self._client, params or {}, has_function=callable(source.next_page)), rows, SYSTEM_CLOCK.now()
+        )
 
     def _report_skipped(self, recent: RecentRows[Row]) -> None:
         """Warn of rows that the poll has not sent although they were new or changed."""
@@ -136,16 +138,16 @@ class PollReader(SplitReader):
                 f"items=",
             )
 
-    def _warn_once(self, cause: str, sentence: str) -> None:
+    def _warn_once(self, cause: str, sentence: str, event: str = "source.gap") -> None:
         if cause not in self._state.warned_causes:
             self._state.warned_causes.add(cause)
-            self._source.tell("source.gap", f"{self._source.name}: {sentence}", "warning")
+            self._source.tell(event, f"{self._source.name}: {sentence}", "warning")
 
     def _read_page(self, poll: Poll) -> list[Any]:
         """Request the next page, and return its new rows as items."""
         source = self._source
         headers = {"Accept": "application/json, */*;q=0.1"} if source.format == "json" else {}
-        with self._client.send("GET", poll.pages.url, headers=headers) as answer:
+        with poll.pages.request(self._client, headers) as answer:
             try:
                 body = answer.read(source.max_bytes)
             except TooLargeError as error:
@@ -185,7 +187,15 @@ class PollReader(SplitReader):
     def _next_page_pointer(self, page: Any, answer: Answer) -> Any:
         """Return the address or the parameters of the next page; something empty after the last."""
         if (next_page := self._source.next_page) is None:
-            return next_link(answer.headers.get("Link", ""))
+            link = next_link(answer.headers.get("Link", ""))
+            if link is None and (name := next_field(page)):
+                self._warn_once(
+                    "next page",
+                    f"the answer names a next page in its field {name!r}, which is not read; to read all pages, give "
+                    f"next_page= that field or a function; to read only the first, give next_page=lambda page: None",
+                    "source.one_page",
+                )
+            return link
         if page is None:  # an empty body
             return None
         if not isinstance(next_page, str):  # next_page= is a function, or else the name of a field

@@ -58,7 +58,7 @@ class HTTP(MessageSource[T, WebServer]):
 
     - `items`: the field or function that gives the rows of a page. By default a page is a list of rows, or one.
     - `next_page`: the field or function that gives the next address; a function may return parameters instead. By
-      default the Link header is followed.
+      default the Link header is followed, and a field such as `next` gets a warning.
     - `cursor`: the field or function of a row that grows, such as its time of change. Rows that were sent are skipped,
       and so are those below `start`. Checkpoints keep it, and remember the newest 10,000 rows.
     - `key`: what identifies a row, instead of its whole content. Without a cursor, keys of the last poll are skipped.

@@ -137,7 +137,7 @@ def listen(source: WebSocket[Any], inbox: Inbox, position: int | None) -> None:
     server = source.server
     max_size = max(2 * source.max_bytes, _MIN_RECEIVE_LIMIT)
     # The library's own pings would end a healthy connection whose answers wait behind a full inbox.
-    with connected(server, source._greetings, max_size=max_size, max_queue=4, ping_interval=None) as connection:
+    with connected(*source._new_login(), max_size=max_size, max_queue=4, ping_interval=None) as connection:
         connected_at = SYSTEM_CLOCK.now()
         inbox.on_close(connection.close)  # closing is quick only because this thread goes on receiving
         gap = None if position is None else f"what {server} has sent between two connections is missing, if anything"

@@ -86,10 +86,10 @@ class SocketDestination:
 
     def _open_connection(self) -> ClientConnection:
         if self._connection is None:
-            server = self._sink.server
+            server, greetings = self._sink._new_login()
             pings = {"ping_interval": server.timeout / 3, "ping_timeout": server.timeout}
             # The greetings are the messages that the user wants sent first on each connection.
-            self._connection = self._exit_stack.enter_context(connected(server, self._sink._greetings, **pings))
+            self._connection = self._exit_stack.enter_context(connected(server, greetings, **pings))
             self._connection.socket.settimeout(server.timeout)  # or a server that stops reading holds `send` for ever
             self._connected_at = SYSTEM_CLOCK.now()
             name = f"answers to {self._sink.name}"

@@ -58,7 +58,8 @@ class WebSocket(Greeting, ListeningSource[T]):
     ) -> None:
         """`send` has the messages that begin each connection: texts, bytes, or values that are sent as JSON.
 
-        A SecretStr in them is sent but never shown. With `config=`, `send` may be a function of the configuration.
+        A SecretStr in them is sent but never shown. `send` may be a function, which is called for each connection.
+        With `config=`, it gets the configuration, and is also called to check each new one.
 
         Raises: GraphError for a bad argument; MissingExtraError without the extra `web`.
         """

@@ -18,6 +18,9 @@ import psycopg
 from psycopg.pq import TransactionStatus
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.config.secrets import revealed
+from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.state.logins import present_login
 from streamweave_lab.state.outages import may_wait
 from streamweave_lab.state.store_lock import first_answer
 from streamweave_lab.state.stores.postgres.lookout import Lookout
@@ -138,7 +141,7 @@ def connect(parameters: Mapping[str, Any]) -> Connection:
 
     It prepares statements only while `preparing`, because those would not survive a pooler such as PgBouncer.
     """
-    connecting = partial(Connection.connect, "", autocommit=True, prepare_threshold=None, **parameters)
+    connecting = partial(_log_in, **parameters)
     if may_wait():
         return connecting()
     # In a thread, because `connect_timeout` cannot be less than two seconds, and does not limit the DNS look-up.
@@ -147,6 +150,15 @@ def connect(parameters: Mapping[str, Any]) -> Connection:
         attempt.add_done_callback(_close_unwanted)
         raise SilenceError(_SILENCE_MESSAGE)
     return attempt.result()
+
+
+def _log_in(password: object = None, **parameters: Any) -> Connection:
+    try:
+        text = revealed(present_login(password))
+    except (AwayError, ServerError) as error:  # a session waits after an OperationalError, and fails after another
+        kind = psycopg.OperationalError if isinstance(error, AwayError) else psycopg.InterfaceError
+        raise kind(str(error)) from None
+    return Connection.connect("", autocommit=True, prepare_threshold=None, password=text, **parameters)
 
 
 def _close_unwanted(attempt: Future[Connection]) -> None:

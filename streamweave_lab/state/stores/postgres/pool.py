@@ -32,7 +32,7 @@ class SessionPool(Session):
 
     def __init__(self, session: Session, size: int) -> None:
         # Connect as `session` does. Without `patient`, a wait for a database lock ends after a second.
-        super().__init__(session._url, session.on_connect, patient=False)
+        super().__init__(session._url, session.on_connect, patient=False, password=session._password)
         self._sessions: list[Session] = [copy(self) for _ in range(size)]  # a copy is a plain, unconnected Session
         self._free_since = dict.fromkeys(self._sessions, -inf)
         """The free sessions, each with the time of its last use; -inf for never."""

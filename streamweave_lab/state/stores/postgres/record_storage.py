@@ -28,7 +28,8 @@ class PostgresRecordStorage:
 
     def __init__(self, store_session: Session) -> None:
         self._store_session = store_session
-        self._session = Session(store_session._url, patient=False)  # if the server is away, the caller tries again
+        # If the server is away, the caller tries again.
+        self._session = Session(store_session._url, patient=False, password=store_session._password)
 
     def __str__(self) -> str:
         return self._session.where

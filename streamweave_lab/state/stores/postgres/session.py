@@ -40,6 +40,7 @@ from psycopg.pq import TransactionStatus
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import is_outage
+from streamweave_lab.state.logins import with_login_functions
 from streamweave_lab.state.outages import IMPATIENT_MS, NeverAnsweredError, lock_wait_ms, may_wait
 from streamweave_lab.state.store_lock import turn
 from streamweave_lab.state.stores.database import Cursor, Database
@@ -115,9 +116,12 @@ class Session:
     REFUSALS = psycopg.DataError, psycopg.IntegrityError, RaiseException, CardinalityViolation
     """The errors for which a row is to blame."""
 
-    def __init__(self, url: str, on_connect: Iterable[ConnectHook] = (), patient: bool = True) -> None:
+    def __init__(
+        self, url: str, on_connect: Iterable[ConnectHook] = (), patient: bool = True, password: Any = None
+    ) -> None:
         self._url = url
-        self._parameters, self.where = _read_url(url)  # `where` names the server in messages
+        self._password = with_login_functions("password", password)
+        self._parameters, self.where = _read_url(url, self._password)  # `where` names the server in messages
         self.on_connect = [*on_connect]
         self.patient = patient
         self._lock = RLock()
@@ -131,10 +135,10 @@ class Session:
         _sessions.add(self)
 
     def __reduce__(self) -> tuple[type[Session], tuple[object, ...]]:
-        return Session, (self._url, self.on_connect, self.patient)
+        return Session, (self._url, self.on_connect, self.patient, self._password)
 
     def __copy__(self) -> Session:
-        twin = Session(self._url, self.on_connect, self.patient)
+        twin = Session(self._url, self.on_connect, self.patient, self._password)
         twin._has_answered = self._has_answered
         return twin
 
@@ -304,7 +308,7 @@ class Session:
                     raise
                 Event().wait(0.2)
         self._has_answered.set()
-        connection.lookout = _lookout_for(self._url)
+        connection.lookout = _lookout_for(self._url, self._password)
         self._open = connection
         self._close_connection = finalize(self, connection.close)
         try:
@@ -367,8 +371,8 @@ def _execute_begin(connection: Connection, begin: str) -> Any:
 
 
 @lru_cache
-def _lookout_for(url: str) -> lookout.Lookout:
-    return lookout.Lookout(partial(connect, _read_url(url)[0]))
+def _lookout_for(url: str, password: object) -> lookout.Lookout:
+    return lookout.Lookout(partial(connect, _read_url(url, password)[0]))
 
 
 def _has_broken(error: psycopg.OperationalError) -> bool:
@@ -400,7 +404,7 @@ def create_tables(db: Database, schema: Sequence[str]) -> None:
         db.execute(statement)
 
 
-def _read_url(url: str) -> tuple[dict[str, Any], str]:
+def _read_url(url: str, password: object = None) -> tuple[dict[str, Any], str]:
     """Return what to connect with, and the URL without its password and options."""
     try:
         given = conninfo_to_dict(url)
@@ -419,7 +423,8 @@ def _read_url(url: str) -> tuple[dict[str, Any], str]:
         where = f"{quote(user)}@{where}"
     if port:
         where = f"{where}:{port}"
-    return _DEFAULT_PARAMETERS | given | {"client_encoding": "UTF8"}, f"postgresql://{where}/{quote(database)}"
+    fixed = {"client_encoding": "UTF8", "password": password or given.get("password")}
+    return _DEFAULT_PARAMETERS | given | fixed, f"postgresql://{where}/{quote(database)}"
 
 
 # --- Forked processes ---

@@ -35,6 +35,8 @@ class PostgresStore(TransactionalStore):
     or in the file ~/.pgpass; no message shows it. The tables, whose names begin with `streamweave_`, are created in the
     first schema of the user's search path.
 
+    For a password that expires, give a function as `password`. It is called for each connection.
+
     Many graphs, processes and machines can use one database at once. A connection that breaks is made again.
 
     With several hosts, as in "postgresql://user@one,two/database", it uses the one that is the primary.
@@ -52,12 +54,12 @@ class PostgresStore(TransactionalStore):
     _confirm_lease: Callable[[Database], None] | None = None
     """Is called first in each transaction that writes, if this store is that of a lease's holder."""
 
-    def __init__(self, url: str, keep: int = 10) -> None:
+    def __init__(self, url: str, keep: int = 10, *, password: Callable[[], str] | None = None) -> None:
         super().__init__(keep)
         with needing("PostgresStore", "postgres"):
             from streamweave_lab.state.stores.postgres.session import Session
         self._piece_tables = _PieceTables()
-        self._session = Session(url, on_connect=[_prepare, self._piece_tables.inspect])
+        self._session = Session(url, on_connect=[_prepare, self._piece_tables.inspect], password=password)
 
     def __copy__(self) -> PostgresStore:
         """Return the same store with a connection of its own."""
