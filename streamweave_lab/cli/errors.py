@@ -29,7 +29,6 @@ from streamweave_lab.errors import (
     StoreHeldError,
     StreamweaveError,
 )
-from streamweave_lab.ops.logs.journal import for_journal
 from streamweave_lab.showing import did_you_mean, how_many, some_of
 from streamweave_lab.tracebacks.own_line import Owner, own_place, owner_of
 
@@ -84,6 +83,8 @@ def exit_on_errors() -> Iterator[None]:
 
 def fail(message: str, code: Exit) -> NoReturn:
     """Print why the command fails, and end the process."""
+    from streamweave_lab.ops.logs.journal import for_journal  # --help must not import `ops`
+
     say(for_journal(f"streamweave-lab: {as_cli_options(message)}", "error"), err=True)
     sys.exit(code)
 

@@ -104,9 +104,9 @@ def test_a_function_gives_the_password_and_a_wrong_one_fails_the_run(kafka):
         read("wrong")
 
 
-@pytest.mark.parametrize("outages", [0, pytest.param(3, marks=pytest.mark.long)])
+@pytest.mark.parametrize("outages", [[], pytest.param([HANG_UP] * 2 + [Reply(status=503)] * 2, marks=pytest.mark.long)])
 def test_a_token_server_is_waited_for_until_it_refuses_the_client(kafka, outages):
-    with WebSite(in_turn(*[HANG_UP] * outages, Reply({"error": "invalid_client"}, 401))) as site:
+    with WebSite(in_turn(*outages, Reply({"error": "invalid_client"}, 401))) as site:
         oidc = {"method": "oidc", "client.id": "shop", "client.secret": "made-up", "token.endpoint.url": site.address}
         server = at(kafka, options=OAUTH | {f"sasl.oauthbearer.{name}": value for name, value in oidc.items()})
         with pytest.raises(RunFailedError, match=r"invalid_client.*check the options for OAuth"):

@@ -114,7 +114,7 @@ def test_redis_gets_the_new_password_and_a_resume_takes_another_function(tmp_pat
     with RedisProcess(durable=False) as redis:
         for first in (1, 3):
             rotate_and_add(first)
-            server = c.RedisServer(address=redis.address, user="shop", password=file.read_text)
+            server = c.RedisServer(address=redis.address, user="shop").changed(password=file.read_text)
             source = c.Redis("in", lambda shop: shop.redis, "in", config=Shop)
             graph = sw.Graph("g", source >> c.RedisStream("out", server, "out"))
             starting = {"store": store, "resume": first > 1, "checkpoint_every": 0.1, **options}

@@ -41,7 +41,7 @@ class Greeting(Served[WebServer]):
     _send: Callable[..., Sequence[Any]] | None = None
     """The argument `send`, if it is a function."""
     _config: Config | None = None
-    """The configuration that this function got last. Its secrets may be in the greetings."""
+    """The configuration that this function gets. Its secrets may be in the greetings."""
     _refusals_left = 0
     """How often the server may still turn a new connection down before that counts as a wrong login.
 
@@ -72,17 +72,17 @@ class Greeting(Served[WebServer]):
         if not isinstance(config, self.config_type):
             wanted_type, given_type = self.config_type.__name__, type(config).__name__
             raise ConfigError(self.name, (f"send= needs a {wanted_type}, but the run has a {given_type}",))
-        self._config = config
         try:
             messages = self._send(config)
         except Exception as error:
-            if may_pass(error):  # the connection calls the function again, and can wait
-                return
-            raise
+            if not may_pass(error):
+                raise
+            messages = ()  # the connection calls the function again, and can wait
         try:
             _encode_messages(messages)
         except ValueError as error:
             raise ConfigError(self.name, (str(error),)) from None
+        self._config = config
 
     def _new_login(self) -> tuple[WebServer, Sequence[str | bytes]]:
         """Return the server and the encoded messages for a new connection. Raises: AwayError; ServerError."""
