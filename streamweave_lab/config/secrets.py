@@ -52,12 +52,12 @@ class Secrets:
         Any thread may read this dict, because it is replaced as a whole.
         """
 
-    def learn(self, config: object, nodes: Iterable[object] = (), texts: Iterable[str] = ()) -> None:
-        """Hide `texts` too from now on, the secrets of `config`, and those passed to the constructors of `nodes`."""
+    def learn(self, config: object, nodes: Iterable[object] = ()) -> None:
+        """Hide the secrets of `config` too, from now on, and those that were passed to the constructors of `nodes`."""
         # A connector keeps the login that was passed to its constructor in `_drawn_secrets`.
         holders = [config, *(getattr(node, "_drawn_secrets", None) for node in nodes)]
         known = self._spellings
-        long_enough = [secret for secret in (*secrets_in(holders), *texts) if len(secret) >= SHORTEST]
+        long_enough = [secret for secret in secrets_in(holders) if len(secret) >= SHORTEST]
         all_secrets = {*known, *long_enough}
         longest_first = sorted(all_secrets, key=lambda secret: (-len(secret), repr(secret)))
         self._spellings = {secret: known.get(secret) or Spellings(secret) for secret in longest_first}

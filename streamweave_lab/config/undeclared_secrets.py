@@ -8,6 +8,9 @@ from __future__ import annotations
 
 import re
 
+HARMLESS = "# not a secret"
+"""With this comment, the user says that these rules are wrong about a line."""
+
 _NAME = r"""
     (?: passw(?:or)?d | passphrase | pwd | secret | credentials? | authorization | cookie
       | (?<![a-z]) (?: pw | (?:db|pg|sql|ftp|smtp|mail|redis|mqtt|kafka|admin|user) [-_.]? pass )

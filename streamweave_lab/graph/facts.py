@@ -121,6 +121,8 @@ class Facts(NamedTuple):
     """Returns what it `keeps`, or the items that a source was given; None if there is no such thing yet."""
     is_live: bool = False
     """Whether it reads from a server or a broker."""
+    inputs: Callable[[], Collection[Path]] = tuple
+    """Returns the local files, folders and patterns that it reads, as the user has written them."""
     file: Path | None = None
     """The file that it writes. Such a sink has the method `in_the_way`."""
     replaces_by: tuple[str, ...] = ()

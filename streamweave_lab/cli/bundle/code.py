@@ -10,7 +10,7 @@ import ast
 from collections.abc import Mapping
 from importlib.util import decode_source
 
-from streamweave_lab.cli.bundle.secrets import HARMLESS, secret_lines
+from streamweave_lab.cli.bundle.secrets import secret_lines
 from streamweave_lab.cli.errors import LoadError
 from streamweave_lab.cli.load_graph import Target
 from streamweave_lab.cli.notebook.statements import Statement
@@ -18,6 +18,7 @@ from streamweave_lab.cli.notebook.texts import module_text
 from streamweave_lab.cluster.user_code.gather import SentModule
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
+from streamweave_lab.config.undeclared_secrets import HARMLESS
 from streamweave_lab.errors import ConfigError
 
 APP = "app.py"
@@ -64,4 +65,5 @@ def code_files(target: Target, app: str, modules: Mapping[str, SentModule], secr
         problems.append(f"your module app has the name of the bundle's {APP}; rename it")
     if problems:
         raise ConfigError(str(target.spec), tuple(problems))
+    files.pop(f"file_{target.spec.path and target.spec.path.stem}.py", None)  # app.py has its text
     return files | {APP: app.encode()}

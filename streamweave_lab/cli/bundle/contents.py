@@ -9,21 +9,24 @@ import json
 import os
 import sys
 from collections.abc import Collection, Iterator
+from contextlib import suppress
 from pathlib import Path
+
+from pydantic import SecretStr
 
 from streamweave_lab.cli.bundle.code import app_text, code_files
 from streamweave_lab.cli.bundle.data import data_files, files_at
 from streamweave_lab.cli.bundle.folder import CONFIG, MANIFEST, Manifest, is_inside
 from streamweave_lab.cli.bundle.requirements import requirement_files
-from streamweave_lab.cli.bundle.settings import config_text
+from streamweave_lab.cli.bundle.secrets import known_secrets
+from streamweave_lab.cli.bundle.settings import config_text, passed_secrets
 from streamweave_lab.cli.bundle.uses import Uses, watching
 from streamweave_lab.cli.errors import LoadError
 from streamweave_lab.cli.load_graph import Target, blame_user_code, load
-from streamweave_lab.config.fields import leaves, values_of
+from streamweave_lab.config.fields import leaves
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.config.sources import variable_of
-from streamweave_lab.config.undeclared_secrets import is_secret_name
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
@@ -68,19 +71,20 @@ def bundle_of(
     if Path.cwd() != folder:
         raise LoadError(f"{spec} changes into the folder {Path.cwd()}, which a service lacks; put it into the paths")
 
-    uses.add_graph(graph, config, app_text(target, kind, Secrets()) + f"\nimport {kind.__module__}")
-    secrets = _known_secrets(target, graph, config, uses)
+    uses.add_graph(graph, config, app_text(target, kind, Secrets()))
+    texts = [(name, value) for name, value in vars(target.module).items() if isinstance(value, str | SecretStr)]
+    secrets = known_secrets([*uses.settings, *texts, *((name, os.environ.get(name)) for name in uses.variables)])
+    warnings[:] = map(secrets.hide, warnings)
     files = code_files(target, app_text(target, kind, secrets), uses.modules, secrets)
     files[CONFIG] = config_text(kind, config, secrets, warnings).encode()
     data = data_files(uses, included, b"".join(files.values()).decode(errors="replace"), secrets, warnings)
     outputs = [path for node in graph if (path := facts_of(node).file)]
     folders = [path if path.is_dir() else path.parent for path in (*outputs, *uses.followed, *uses.changed)]
-    values = values_of(config) if config else {}
     manifest = Manifest(
         python=f"{sys.version_info.major}.{sys.version_info.minor}",
         extras=tuple(sorted({*extras, *_extras(graph, uses, outputs)})),
         config_class=class_name or _class_name(target, kind),
-        secrets=tuple(leaf.name for leaf in leaves(kind) if leaf.secret and values.get(leaf.name)),
+        secrets=passed_secrets(config) if config else (),
         variables=uses.variables,
         data=tuple(sorted(data)),
         folders=tuple(sorted({each.as_posix() for each in folders if is_inside(each) and each.is_dir()})),
@@ -105,10 +109,8 @@ def _settings(target: Target, file: Path | None, class_name: str | None) -> tupl
         return type(given), given
     path = None if given is None else Path(str(given))
     kind = target.config_class(class_name, file=path or Path(CONFIG))
-    try:
-        return kind, kind.load(path, environ={**os.environ})
-    except ConfigError:
-        pass  # its secrets need not be on this machine
+    with suppress(ConfigError):  # its secrets need not be on this machine
+        return kind, kind.load(path)
     try:
         return kind, kind.load(path, environ={**placeholder_secrets(kind), **os.environ})
     except ConfigError:
@@ -122,14 +124,6 @@ def _class_name(target: Target, kind: type[Config]) -> str | None:
     if not target.excerpt or kind.__module__.partition(".")[0] == PACKAGE:
         return None
     return kind.__name__ if kind.__module__ == "__main__" else f"{kind.__module__}:{kind.__name__}"
-
-
-def _known_secrets(target: Target, graph: Graph, config: Config | None, uses: Uses) -> Secrets:
-    """Return the secrets of the settings and nodes, and the values of the variables that have a secret's name."""
-    named = [*vars(target.module).items(), *((name, os.environ.get(name)) for name in uses.variables)]
-    secrets = Secrets()
-    secrets.learn(config, graph, [value for name, value in named if isinstance(value, str) and is_secret_name(name)])
-    return secrets
 
 
 def _extras(graph: Graph, uses: Uses, outputs: Collection[Path]) -> Iterator[str]:

@@ -15,6 +15,7 @@ from pathlib import Path
 from pydantic import BaseModel, ValidationError
 
 from streamweave_lab.cli.errors import LoadError
+from streamweave_lab.installation import upgrade_advice
 
 MANIFEST = "bundle.json"
 CONFIG = "config.toml"
@@ -55,6 +56,8 @@ def read_manifest(folder: Path) -> Manifest:
         raise LoadError(f"{folder} is not a bundle, because it has no {MANIFEST}; {remedy}") from None
     except ValidationError:
         raise LoadError(f"{folder / MANIFEST} is damaged; delete it, and {remedy}") from None
+    if manifest.format > 1:
+        raise LoadError(f"a newer release has written the bundle {folder}; {upgrade_advice()}")
     if not all(is_inside(Path(name)) for name in (*manifest.digests, *manifest.data, *manifest.folders)):
         raise LoadError(f"{folder / MANIFEST} names a file outside its folder; delete it, and {remedy}")
     return manifest

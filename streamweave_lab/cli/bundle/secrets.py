@@ -8,19 +8,19 @@ from __future__ import annotations
 
 import ast
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from streamweave_lab.config.secrets import MASK, Secrets
-from streamweave_lab.config.undeclared_secrets import holds_secret, is_secret_name
-from streamweave_lab.graph.items.redaction import TELLING_WORDS
+from pydantic import SecretStr
 
-HARMLESS = "# not a secret"
-"""A line of code with this comment may go into a bundle as it is."""
+from streamweave_lab.config.secrets import MASK, Secrets, revealed
+from streamweave_lab.config.undeclared_secrets import HARMLESS, holds_secret, is_secret_name
+from streamweave_lab.graph.items.redaction import TELLING_WORDS
 
 _NAMED_TEXT = re.compile(
     r"""
-    (?: (?:getenv|environ\.get|environ\.setdefault) \( ["'] (\w+) ["'] ,     # the default of a variable
+    \b \w* (?i:key) \ *=\ * ["'] [\w-]*? (?=[A-Za-z]*\d) [A-Za-z\d]{16}      # too random for the name of a column
+    | (?: (?:getenv|environ\.get|environ\.setdefault) \( ["'] (\w+) ["'] ,     # the default of a variable
       | (?<![\w.-]) ([\w.-]+) (?: ["']: | ["'\]]* (?:: [\w .|]+?)? \ *= )    # a key, an argument or an assignment
     ) \s* (?: (?:\w+\.)? (?:live|Field) \( | \(\s* )? [bru]? ["'] [^\s"'{] [^\n"']{3,} (?<!\ ) ["']
     | Secret(?:Str|Bytes) \( b? ["'] [^"']
@@ -29,11 +29,30 @@ _NAMED_TEXT = re.compile(
     re.VERBOSE,
 )
 _SUSPECT = re.compile(
-    rf"{TELLING_WORDS}|login|bearer|^\W*(env|set_env)\b|environ|key *= *\S{{20}}|_key| -[up]", re.IGNORECASE
+    rf"{TELLING_WORDS}|login|bearer|environ|_key\b|\b(set_)?env\b|^[!%].* -[up]|\b(?=[a-z]*\d)[a-z\d]{{16}}",
+    re.IGNORECASE,
 )
 _VALUE = re.compile(r'''""".*?"""|\'\'\'.*?\'\'\'|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|(?<=#)[^\n]+''', re.DOTALL)
 _SCANNED_BYTES = 8192
 """Files of secrets are small, and the patterns are too slow for all of a large table."""
+
+
+def known_secrets(named_values: Iterable[tuple[str, object]]) -> Secrets:
+    """Return the secrets among settings or variables. Their type shows them, or their name."""
+    secrets, waiting = Secrets(), list(named_values)
+    for name, value in waiting:  # it grows meanwhile
+        if name.endswith("headers") and isinstance(value, dict):  # a WebServer hides all, also Accept
+            waiting += [(str(header), revealed(text)) for header, text in value.items()]
+        elif isinstance(value, str) and is_secret_name(name):
+            secrets.learn(SecretStr(value))
+        elif not is_harmless_query(name, value):
+            secrets.learn(value)
+    return secrets
+
+
+def is_harmless_query(name: str, value: object) -> bool:
+    """Return whether a setting is the query of an address without a key. A WebServer hides any query."""
+    return name.rpartition(".")[2] == "query" and type(value) is SecretStr and not holds_secret(f"?{revealed(value)}")
 
 
 def secret_lines(code: str, secrets: Secrets) -> list[int]:
@@ -45,6 +64,8 @@ def secret_lines(code: str, secrets: Secrets) -> list[int]:
     texts = [(number, text if "://" in text else text.replace("=", " ")) for number, text in texts]
     constants = (node for node in ast.walk(ast.parse(code)) if isinstance(node, ast.Constant))
     texts += [(node.end_lineno or 0, node.value) for node in constants if isinstance(node.value, str)]
+    formatted = (node for node in ast.walk(ast.parse(code)) if isinstance(node, ast.JoinedStr))
+    texts += [(node.end_lineno or 0, "".join(map(_spelt_out, node.values))) for node in formatted]
     found |= {number for number, text in texts if holds_secret(text) or secrets.hide(text) != text}
     return sorted(number for number in found if HARMLESS not in lines[number - 1])
 
@@ -55,7 +76,7 @@ def masked(text: str, *, is_python: bool) -> str:
         return text
     if is_python:
         return _VALUE.sub(f'"{MASK}"', text)
-    return re.sub(r"^(\S+( \w+(?=[ =]))?).*", rf"\1 {MASK}", text, flags=re.DOTALL)  # a shell needs no quotes
+    return re.sub(r"^(\W*\w*( \w+(?=[ =]))?).*", rf"\1 {MASK}", text, flags=re.DOTALL)  # a shell needs no quotes
 
 
 def is_secret_file(file: Path, secrets: Secrets) -> bool:
@@ -67,6 +88,10 @@ def is_secret_file(file: Path, secrets: Secrets) -> bool:
     keys = re.findall(r"^[ \t]*([\w.-]+) *[:=] *\S", text, re.MULTILINE)  # as in YAML, TOML and INI files
     names = (file.stem.replace("secrets", "secret"), *keys)
     return any(map(is_secret_name, names)) or holds_secret(text) or secrets.hide(text) != text
+
+
+def _spelt_out(part: ast.expr) -> str:
+    return str(part.value) if isinstance(part, ast.Constant) else "{}"
 
 
 def _named_secrets(code: str) -> Iterator[re.Match[str]]:

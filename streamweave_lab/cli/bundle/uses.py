@@ -18,14 +18,15 @@ from traceback import walk_stack
 from typing import Any
 
 from streamweave_lab import extras
+from streamweave_lab.cli.errors import LoadError
 from streamweave_lab.cluster.user_code.gather import SentModule, imports_of_file, read_user_modules
 from streamweave_lab.config.fields import values_of
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.undeclared_secrets import is_secret_name
 from streamweave_lab.connector_base.server import Served
-from streamweave_lab.connectors.files.read.source_base import FileSourceBase
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.source import Source
 from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.tracebacks.own_line import Owner, owner_of
 
@@ -50,6 +51,8 @@ class Uses:
     """Whether the service must have each: it is set here, or the code has no default for it."""
     own_variables: set[str] = field(default_factory=set)
     """The variables that the code sets itself."""
+    settings: list[tuple[str, object]] = field(default_factory=list)
+    """The names and values of the configuration, and of each server that the code has given to a node."""
     imports: set[str] = field(default_factory=set)
     modules: dict[str, SentModule] = field(default_factory=dict)
     """The user's modules, which no installer has written."""
@@ -57,7 +60,7 @@ class Uses:
 
     def add_graph(self, graph: Graph, config: Config | None, code: str) -> None:
         """Add what a graph and its settings name. `code` is the text of the module or notebook that has made it."""
-        imported = set(imports_of_file(code.encode(), ""))
+        imported = {*imports_of_file(code.encode(), ""), type(config).__module__}
         self.modules = read_user_modules(self.imports | imported)
         self._add_code(code, Path())
         for name, module in self.modules.items():
@@ -65,14 +68,16 @@ class Uses:
                 imported.update(imports_of_file(module.text, name if module.folders else name.rpartition(".")[0]))
                 self._add_code(module.text, Path(module.file).parent)
         self.imports = {name.partition(".")[0] for name in imported} - self.modules.keys() - sys.stdlib_module_names
-        self._add_settings(values_of(config) if config else {}, "the setting ")
+        self.settings += values_of(config).items() if config else ()
         for node in graph:
-            if isinstance(node, FileSourceBase) and not node._files.is_pipe:
-                places = [place for place in node._places if isinstance(place, Path)]
-                self.read |= dict.fromkeys(places, f"the source {node.name}")
-                self.followed.update(places if node.follow else ())
+            places = facts_of(node).inputs()
+            self.read |= dict.fromkeys(places, f"the source {node.name}")
+            if isinstance(node, Source) and not node._is_known_to_end():
+                self.followed.update(places)
             if isinstance(node, Served) and node._server_now:
-                self._add_settings(values_of(node.server), f"{node.name}'s ")
+                self.settings += [(f"{node.name}.{name}", value) for name, value in values_of(node.server).items()]
+        for name, value in self.settings:
+            self._add_setting(name, value)
         outputs = {file.absolute() for node in graph if (file := facts_of(node).file)}
         self.read = {path: who for path, who in self.read.items() if path.absolute() not in outputs}
 
@@ -81,12 +86,14 @@ class Uses:
         if name not in _OF_EACH_MACHINE and name not in self.own_variables:
             self.variables[name] = is_required or self.variables.get(name, False)
 
-    def _add_settings(self, values: Mapping[Any, Any], prefix: str) -> None:
-        for name, value in values.items():
-            if isinstance(value, Mapping | list | tuple):
-                self._add_settings(value if isinstance(value, Mapping) else dict(enumerate(value)), f"{prefix}{name}.")
-            elif (isinstance(value, Path) and not value.is_dir()) or _names_a_file(value):
-                self.read.setdefault(Path(value), f"{prefix}{name}")
+    def _add_setting(self, name: str, value: Any) -> None:
+        if isinstance(value, Mapping):
+            value = list(value.values())
+        if isinstance(value, list | tuple):
+            for each in value:
+                self._add_setting(name, each)
+        elif (isinstance(value, Path) and not value.is_dir()) or _names_a_file(value):
+            self.read.setdefault(Path(value), f"the setting {name}")
 
     def _add_code(self, code: str | bytes, folder: Path) -> None:
         """Add the variables and existing files that code names. A function may use them only when items flow."""
@@ -127,6 +134,11 @@ def watching(uses: Uses) -> Iterator[None]:
     os.environ.__class__ = Watched
     try:
         yield
+    except LoadError as error:
+        for name in uses.variables.keys() - os.environ.keys():
+            if isinstance(error.__cause__, KeyError) and error.__cause__.args == (name,):
+                raise LoadError(f"{error}; set the variable {name} for this command too") from None
+        raise
     finally:
         os.environ.__class__ = plain
     uses.imports |= sys.modules.keys() - before

@@ -40,6 +40,7 @@ class Excerpt:
         assigning = [index for index, each in enumerate(self.statements) if each.binds & wanted]
         end = max(assigning, default=len(self.statements) - 1)  # else it comes from `import *`
         tagged = [each for each in self.statements if each.is_included and each not in self.runs.about_runs]
+        tagged = [each for each in tagged if not self.runs.only_looks(each)]
         self.kept = self._needed(wanted, end, tagged)
         self.names = wanted.union(*(each.reads for each in self.kept))
         """The names that the graph uses."""
@@ -77,19 +78,17 @@ class Excerpt:
 
     def _variable_of_graph(self, name: str) -> str:
         """Return the variable of the graph. One that has none gets a statement that assigns it to `graph`."""
-        graphs = self.runs.graphs
-        assigned = {each for statement in self.statements for each in statement.binds}
-        is_named = name in assigned
-        if len(graphs) == 1 and name in ("", "graph") and not is_named:
+        graphs, assigned = self.runs.graphs, self.runs.assigned
+        if any(name in each.binds and each not in self.runs.about_runs for each in self.statements):
+            return name
+        if len(graphs) == 1 and name in ("", "graph"):
             [name] = graphs
         if not name:
             raise LoadError(
                 f"say which graph of the notebook: {self.path}:NAME; {suggest('', graphs or sorted(assigned))}"
             )
-        of_runs = {run: (each, made) for each, made in graphs.values() if made for run in each.binds}
-        statement, made = (of_runs | graphs).get(name, (None, None))
-        is_variable = any(name in each.binds and each not in self.runs.about_runs for each in self.statements)
-        if statement is None or made is None or (is_variable and is_named):
+        statement, made = graphs.get(name, (None, None))
+        if statement is None or made is None:
             if assigned.isdisjoint((name, "*")):
                 raise LoadError(f"{self.path} does not define {name!r}; {suggest(name, [*graphs, *sorted(assigned)])}")
             return name
@@ -120,7 +119,7 @@ class Excerpt:
             for index, each in reversed(list(enumerate(self.statements))):
                 if index == end:
                     read_below |= wanted.union(*(other.reads_later for other in chosen))
-                if each in self.runs.about_runs:
+                if each in self.runs.about_runs or each.awaits:
                     is_needed = self._gives_results(each, read_below)
                 elif index > end:
                     is_needed = bool((each.binds | each.changes) & read_below)

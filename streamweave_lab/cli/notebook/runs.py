@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ast
 import re
-from collections.abc import Iterable
+from collections.abc import Sequence
 
 from streamweave_lab.cli.notebook.statements import Statement
 
@@ -23,7 +23,8 @@ _LOOKING = _STARTING.union(
 class Runs:
     """What the statements of one notebook have to do with graphs. `wanted` is a name that is known to be one."""
 
-    def __init__(self, statements: Iterable[Statement], wanted: str) -> None:
+    def __init__(self, statements: Sequence[Statement], wanted: str) -> None:
+        self.assigned = {name for each in statements for name in each.binds}
         self.graph_names = {"Graph", wanted}
         """The variables that hold a graph, and the functions that make one."""
         self.graphs: dict[str, tuple[Statement, ast.expr | None]] = {}
@@ -68,7 +69,9 @@ class Runs:
             case ast.Assign(value=value) | ast.AnnAssign(value=value) | ast.Expr(value=value):
                 made = receiver(self.starts[statement]) if statement in self.starts else value
                 if isinstance(made, ast.Call) and self._is_graph(made):
-                    self.graphs[_name_for(made, statement)] = (statement, made)
+                    name = _name_for(made, statement)
+                    is_taken = name in self.assigned - statement.binds
+                    self.graphs[f"{name}_graph" if is_taken else name] = (statement, made)
 
     def _is_graph(self, value: ast.expr | None) -> bool:
         if isinstance(value, ast.Call):

@@ -59,6 +59,11 @@ class Statement:
                 nodes += ast.iter_child_nodes(node)
         return nodes
 
+    @cached_property
+    def awaits(self) -> bool:
+        """Whether it awaits outside a function, which only a kernel can do."""
+        return any(isinstance(node, ast.Await | ast.AsyncFor | ast.AsyncWith) for node in self.nodes)
+
     @property
     def is_future_import(self) -> bool:
         """Whether it is `from __future__ import …`, which must come first in a module."""

@@ -56,6 +56,7 @@ def _short(statement: Statement) -> str:
     """Return the number of a statement's cell, and its first line of code."""
     lines = masked(statement.text, is_python=not statement.is_magic).split("\n")
     first = next((line for line in lines if line.strip() and not line.lstrip().startswith(("#", "@"))), "")
+    first = re.sub(r"""^(\w+ *= *)["'].*""", r'\1"…"', first)  # it may be a secret of any name, and logs travel far
     return f"{statement.cell.partition(' of ')[0]}: {first[:70]}{'…' * (len(first) > 70)}"
 
 
@@ -63,6 +64,8 @@ def _hint(excerpt: Excerpt, statement: Statement) -> str:
     """Return why a statement deserves a second look, or "". The hint decides nothing."""
     if statement.is_magic:
         return "  <- only a kernel runs this; write it in Python if the graph needs it"
+    if statement in excerpt.runs.starts and statement.binds & excerpt.names:
+        return "  <- a service lacks this run; if the graph needs its results, save them in a file"
     if statement in excerpt.runs.about_runs:
         is_settings = statement is excerpt.start or re.search(r"\.(configure|tune)\(", statement.text)
         return "  <- a service has its own options and configuration file" if is_settings else ""

@@ -20,7 +20,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import secrets_in
 from streamweave_lab.config.sources import parse_file, variable_of
 from streamweave_lab.config.text import read_text
-from streamweave_lab.config.undeclared_secrets import holds_secret, is_secret_name
+from streamweave_lab.config.undeclared_secrets import HARMLESS, holds_secret, is_secret_name
 from streamweave_lab.errors import ConfigError
 
 
@@ -44,7 +44,7 @@ def read_config_file(path: Path, config_class: type[Config]) -> ConfigFile:
     problems = (
         tuple(filter(None, (_secret_problem(leaf, values, fields) for leaf in fields.values() if leaf.secret)))
         or tuple(_loaded_secrets(config_class.load(path, environ=placeholder_secrets(config_class)), values))
-        or tuple(_undeclared_secrets(values, fields))
+        or tuple(_undeclared_secrets(values, fields, text))
         or tuple(_secrets_in_comments(text))
     )
     if problems:
@@ -53,10 +53,11 @@ def read_config_file(path: Path, config_class: type[Config]) -> ConfigFile:
 
 
 def placeholder_secrets(config_class: type[Config]) -> dict[str, str]:
-    """Return environment variables with a placeholder for each required secret, whose value is not on this machine."""
+    """Return environment variables for the required secrets, with a placeholder for each that is not set here."""
     empty: dict[object, str] = {dict: "{}", list: "[]"}
     return {
-        variable_of(leaf.name): empty.get(get_origin(leaf.info.annotation), "not here")
+        variable_of(leaf.name): os.environ.get(variable_of(leaf.name))
+        or empty.get(get_origin(leaf.info.annotation), "not here")
         for leaf in leaves(config_class)
         if leaf.secret and leaf.info.is_required()
     }
@@ -78,12 +79,15 @@ def _loaded_secrets(config: Config, values_in_file: Mapping[str, Any]) -> Iterat
             yield f"{name}: is a secret, and this file has it in an address; {remedy}"
 
 
-def _undeclared_secrets(values_in_file: Mapping[str, Any], fields: Mapping[str, Leaf]) -> Iterator[str]:
+def _undeclared_secrets(values_in_file: Mapping[str, Any], fields: Mapping[str, Leaf], file_text: str) -> Iterator[str]:
     """Yield a problem for each text that is a secret by its name or its content, although its type does not say so."""
+    harmless = "\n".join(line for line in file_text.split("\n") if HARMLESS in line)
     for field, value in values_in_file.items():
         for name, text in _entries(field, value):
-            if text and isinstance(text, str) and (is_secret_name(name) or holds_secret(text) or holds_secret(name)):
-                remedy = _remedy(fields.get(field), value)
+            if not text or not isinstance(text, str) or re.search(f"[\"']{re.escape(text)}[\"']", harmless):
+                continue
+            if is_secret_name(name) or holds_secret(text) or holds_secret(name):
+                remedy = f"{_remedy(fields.get(field), value)}. If it has none, end its line of TOML with: {HARMLESS}"
                 yield f"{field}: seems to have a secret, and other users can read this file; {remedy}"
                 break
 

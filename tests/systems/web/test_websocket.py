@@ -200,7 +200,12 @@ def test_messages_are_kept_while_the_server_of_their_format_is_away(sockets):
 
 @pytest.mark.parametrize(
     ("send", "words"),
-    [({"a": 1}, "needs a list"), ("a", "needs a list"), ([{"a": {1}}], "it has a set"), (lambda config: [], "needs config=")],
+    [
+        ({"a": 1}, "needs a list"),
+        ("a", "needs a list"),
+        ([{"a": {1}}], "it has a set"),
+        (lambda config: [], "needs config="),
+    ],
 )
 def test_a_bad_argument_for_send_is_refused(send, words):
     with pytest.raises(GraphError, match=words):

@@ -21,6 +21,7 @@ from streamweave_lab.cli.bundle.uses import Uses, watching
 from streamweave_lab.cli.load_graph import load
 from streamweave_lab.cli.options import Seconds, WholeSeconds, chosen_on_term, on_term_option, stacked
 from streamweave_lab.cli.output import say
+from streamweave_lab.config.fields import leaves
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.reconfigure.fitting import misfits
 from streamweave_lab.errors import ConfigError
@@ -146,10 +147,10 @@ def load_deployment(target: str, options: Mapping[str, Any], *, pre_stop: int) -
             loaded = load(spec, manifest.config_class)
         config_type = loaded.config_class(manifest.config_class, file=path)
         config_file = None if path is None else read_config_file(path, config_type)
-        config = _config_of_service(config_type, path)
+        config = with_placeholders(config_type, path) if path or loaded.takes_config else _defaults(config_type)
         with watching(uses):
             graph = loaded.graph(config)
-        if problems := misfits(graph, config):
+        if config and (problems := misfits(graph, config)):
             raise ConfigError(str(path or target), problems)
         uses.add_graph(graph, config, loaded.source)
         inputs = {place: who for place, who in uses.read.items() if not absolute or not _is_in(absolute, place, uses)}
@@ -194,13 +195,14 @@ def _is_in(bundle: Path, place: Path, uses: Uses) -> bool:
     return is_inside and place not in uses.followed and bool(files_at(place))
 
 
-def _config_of_service(config_type: type[Config], path: Path | None) -> Config:
-    """Return the settings with which the service will start, but for its secrets. Raises: ConfigError."""
+def _defaults(config_type: type[Config]) -> Config | None:
+    """Return the settings of a service without a file. Raises: ConfigError if it could not start with them."""
     try:
-        return config_type.load(path, environ=placeholder_secrets(config_type))
+        return with_placeholders(config_type)
     except ConfigError as error:
-        remedy = "the service could not start, so give --config FILE"
-        raise ConfigError(error.source, tuple(f"{problem}; {remedy}" for problem in error.problems)) from None
+        if not any(leaf.info.is_required() and not leaf.secret for leaf in leaves(config_type)):
+            return None  # the class has refused the placeholder of a secret
+        raise ConfigError(error.source, tuple(f"{each}; give --config FILE" for each in error.problems)) from None
 
 
 def with_placeholders(config_type: type[Config] | None, path: Path | None = None) -> Config | None:

@@ -40,6 +40,7 @@ from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.code.origins import is_package_module
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.node import Node, Sink
@@ -128,6 +129,9 @@ class FileSourceBase(InSplits[T], Divisible):
         raise NotImplementedError
 
     # --- Its files ---
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(inputs=lambda: [place for place in self._places if isinstance(place, Path) and not is_pipe(place)])
 
     @property
     def _files(self) -> FileSet:
