@@ -6,12 +6,11 @@ facts when it measures how late items are at a node, to advise which source need
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable
-from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from streamweave_lab.graph.source import Source, written_options
+from streamweave_lab.grouping import grouped
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
@@ -26,7 +25,7 @@ STOP: Any = object()
 
 def edges_before(graph: Graph, *names: str, follows: Callable[[Edge], bool] = lambda _: True) -> list[Edge]:
     """Return the edges by which items can reach these nodes. The walk ends at an edge that `follows` refuses."""
-    by_receiver = _grouped(graph.edges, "target.node.name")
+    by_receiver = grouped((edge.target.node.name, edge) for edge in graph.edges)
     found = [edge for name in names for edge in by_receiver.pop(name, ())]
     for edge in filter(follows, found):  # the list grows
         found += by_receiver.pop(edge.source.node.name, ())
@@ -39,24 +38,17 @@ def edges_after(edges: Iterable[Edge], name: str, first: S, carry: Callable[[Edg
     The node has the state `first`. `carry(edge, state)` turns the state at the sender of an edge into that at its
     receiver, or returns STOP.
     """
-    by_sender = _grouped(edges, "source.node.name")
+    by_sender = grouped((edge.source.node.name, edge) for edge in edges)
     found: list[tuple[Edge, S]] = []
     seen = set()
     reached = [(name, first)]
     for sender, state in reached:  # the list grows
         if (sender, state) not in seen:
             seen.add((sender, state))
-            new = [(edge, later) for edge in by_sender[sender] if (later := carry(edge, state)) is not STOP]
+            new = [(edge, later) for edge in by_sender.get(sender, ()) if (later := carry(edge, state)) is not STOP]
             found += new
             reached += [(edge.target.node.name, later) for edge, later in new]
     return found
-
-
-def _grouped(edges: Iterable[Edge], end: str) -> dict[str, list[Edge]]:
-    groups = defaultdict(list)
-    for edge in edges:
-        groups[attrgetter(end)(edge)].append(edge)
-    return groups
 
 
 def nodes_before(graph: Graph, *names: str) -> list[Node]:

@@ -8,13 +8,13 @@ risk we remember the first node that causes it, to name it to the user.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.supervision import guarantee_under
+from streamweave_lab.grouping import grouped
 from streamweave_lab.status.outside import Delivery
 
 ONCE = "effectively once"
@@ -59,13 +59,11 @@ def deliveries(graph: Graph, promised: Mapping[str, str], *, has_store: bool) ->
 
     `has_store` says whether the run saves checkpoints. If it does not, nothing is guaranteed.
     """
-    senders: dict[str, list[str]] = defaultdict(list)
-    for edge in graph.edges:
-        senders[edge.target.node.name].append(edge.source.node.name)
+    senders = grouped((edge.target.node.name, edge.source.node.name) for edge in graph.edges)
     with_error_edge = {edge.source.node.name for edge in graph.edges if edge.source.name == "error"}
     risks: dict[str, _Risks] = {}
     for node in graph:  # in topological order, so the risks of its senders are known
-        path = [risks[sender] for sender in senders[node.name]]
+        path = [risks[sender] for sender in senders.get(node.name, ())]
         path.append(_own_risks(node, promised.get(node.name, ONCE)))
         supervision = graph.supervise.get(node.name)
         if supervision is not None:

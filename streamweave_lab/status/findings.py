@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from math import ceil
 
+from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import duration, how_many
 from streamweave_lab.status.diagnosis.conditions import conditions_of, sentences_on
 from streamweave_lab.status.document import EventStatus, NodeStatus, Status, WorkAhead
@@ -43,13 +44,11 @@ def server_findings(status: Status) -> list[tuple[str, bool]]:
 
 def guarantee_findings(status: Status) -> list[str]:
     """Return each delivery guarantee with the sinks that have it; nothing unless the graph uses a server."""
-    sinks: dict[str, list[str]] = {}
     if not any(node.server for node in status.nodes):
         return []
-    for node in status.nodes:
-        if node.role == "sink" and node.delivery is not None:
-            sinks.setdefault(str(node.delivery), []).append(node.name)
-    return [f"{', '.join(names)}: {delivery}" for delivery, names in sinks.items()]
+    sinks = [node for node in status.nodes if node.role == "sink" and node.delivery is not None]
+    names_by_delivery = grouped((str(sink.delivery), sink.name) for sink in sinks)
+    return [f"{', '.join(names)}: {delivery}" for delivery, names in names_by_delivery.items()]
 
 
 def edit_findings(status: Status) -> dict[str, str]:

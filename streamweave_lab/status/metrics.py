@@ -18,6 +18,7 @@ from typing import Any, Literal, get_args
 
 from streamweave_lab.graph.drawing.shape import split_port
 from streamweave_lab.graph.split_facts import SplitState
+from streamweave_lab.grouping import grouped
 from streamweave_lab.status.counters import COUNTERS
 from streamweave_lab.status.document import RunState, ShardState, Status
 from streamweave_lab.status.ending import how_ended
@@ -79,9 +80,7 @@ def node_times(status: Status) -> Rows:
 def newest_event_times(status: Status) -> Rows:
     """Return the newest event time seen at each node or upstream of it, which its frontier will reach."""
     newest_by_node: dict[str, float] = {}
-    senders: dict[str, list[str]] = {}
-    for edge in status.edges:
-        senders.setdefault(edge.receiver, []).append(edge.sender)
+    senders = grouped((edge.receiver, edge.sender) for edge in status.edges)
     for node in status.nodes:  # a Status lists each node after those that send to it
         candidates = [newest_by_node[sender] for sender in senders.get(node.name, ()) if sender in newest_by_node]
         if node.newest is not None:

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from html import escape
 
+from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import printable
 
 _MAX_LINES = 30
@@ -100,9 +101,7 @@ class Profile:
 
     def _sections(self) -> list[tuple[str, list[ProfileLine]]]:
         """Return the lines under their headings. The section of the largest line comes first."""
-        sections: dict[str, list[ProfileLine]] = {}
-        for line in self.lines:
-            sections.setdefault("Awaits" if line.waits else "Computes or blocks", []).append(line)
+        sections = grouped(("Awaits" if line.waits else "Computes or blocks", line) for line in self.lines)
         return list(sections.items())
 
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 from math import inf
 from typing import NamedTuple
 
+from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import duration, how_many
 from streamweave_lab.status.document import ProgressStatus, Status
 from streamweave_lab.status.ending import ENDED
@@ -158,11 +159,9 @@ class ProgressMeter:
         """Return one pace for all sources that have waited for the same node, because they share its speed."""
         # `queue` names the busy node before which most of a source's items wait, or is "".
         self._awaited_nodes = {name: each.queue or self._awaited_nodes.get(name, name) for name, each in work.items()}
-        groups: dict[str, tuple[str, ...]] = {}
-        for name, awaited_node in self._awaited_nodes.items():
-            groups[awaited_node] = (*groups.get(awaited_node, ()), name)
+        groups = grouped((awaited_node, name) for name, awaited_node in self._awaited_nodes.items())
         paces = {}
-        for names in groups.values():
+        for names in map(tuple, groups.values()):
             start = _Point(self._starts[names[0]].seconds, sum(self._starts[name].done for name in names))
             paces[names] = self._paces.get(names) or _Pace(start)
         self._paces = paces

@@ -12,6 +12,7 @@ from typing import Any
 
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connector_base.splits.source import SplitSource
+from streamweave_lab.grouping import grouped
 from streamweave_lab.testing.equality import are_equal
 
 
@@ -74,8 +75,8 @@ def difference(first: list[tuple[str, Any]], second: list[tuple[str, Any]], *, i
 
     `is_complete` says that both have read the source to its end. Only then must each split have equally many items.
     """
-    first_by_split = _by_split(first)
-    second_by_split = _by_split(second)
+    first_by_split = grouped(first)
+    second_by_split = grouped(second)
     for split in {**first_by_split, **second_by_split}:
         expected = first_by_split.get(split, [])
         found = second_by_split.get(split, [])
@@ -85,10 +86,3 @@ def difference(first: list[tuple[str, Any]], second: list[tuple[str, Any]], *, i
         if is_complete and len(found) != len(expected):
             return f"the split {split!r} gave {len(found)} items instead of {len(expected)}"
     return ""
-
-
-def _by_split(pairs: list[tuple[str, Any]]) -> dict[str, list[Any]]:
-    items: dict[str, list[Any]] = {}
-    for split, item in pairs:
-        items.setdefault(split, []).append(item)
-    return items

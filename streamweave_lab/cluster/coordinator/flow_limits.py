@@ -20,6 +20,7 @@ from streamweave_lab.engine.core.admission import is_cheap
 from streamweave_lab.graph.drawing.shape import split_port
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.walks import nodes_before, sources_before
+from streamweave_lab.grouping import grouped
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 
@@ -167,9 +168,7 @@ def _count_sending_shards(plan: SpreadPlan, status: Status) -> dict[str, int]:
 
     With the credit divided by all shards, such a source would send single items, which look slow and keep it low.
     """
-    input_edges: dict[str, list[EdgePlan]] = {}
-    for each in plan.edges:
-        input_edges.setdefault(each.edge.target.node.name, []).append(each)
+    input_edges = grouped((each.edge.target.node.name, each) for each in plan.edges)
     counts: dict[str, int] = {}
     for node in status.nodes:
         shards = len(plan.places[node.name])

@@ -32,6 +32,7 @@ from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.port import Edge
+from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.shards.combined import RECEIVE, SEND
 
@@ -187,10 +188,9 @@ def _unread_items(saved: SavedRun, edge: str) -> Iterator[_Item]:
                     watermark_by_shard[shard] = entry[0]
 
     exchange = _exchange_name(edge)
-    blocks_by_pair: dict[tuple[int, int], list[Block]] = {}
-    for unread in saved.blocks:
-        if unread.edge == exchange:
-            blocks_by_pair.setdefault((unread.sender, unread.receiver), []).append(unread.block)
+    blocks_by_pair = grouped(
+        ((each.sender, each.receiver), each.block) for each in saved.blocks if each.edge == exchange
+    )
     receivers = saved.snapshots_of(exchange + RECEIVE)
     for (sender, receiver), blocks in sorted(blocks_by_pair.items()):
         position = _ReadPosition()

@@ -39,6 +39,7 @@ from streamweave_lab.graph.own_names import declares, users_hook
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import nodes_before
+from streamweave_lab.grouping import grouped
 from streamweave_lab.operators.combining.matching.node import shard_key
 from streamweave_lab.showing import how_many, show
 from streamweave_lab.status.document import EventStatus
@@ -296,9 +297,7 @@ class _Planner:
         """Gives the shard for each node that runs on only one, so that such nodes are spread out."""
 
     def plan(self) -> SpreadPlan:
-        input_edges: dict[str, list[Edge]] = {}
-        for edge in self._graph.edges:
-            input_edges.setdefault(edge.target.node.name, []).append(edge)
+        input_edges = grouped((edge.target.node.name, edge) for edge in self._graph.edges)
         for node in self._graph:  # sources first
             edges = input_edges.get(node.name, [])
             if isinstance(node, Source):

@@ -22,6 +22,7 @@ from streamweave_lab.cluster.exchange.split_progress import SplitProgress
 from streamweave_lab.cluster.shard.lineage import WENT_BACK, Lineage, lost_in
 from streamweave_lab.cluster.shard.writer import Commit, StaleShardError
 from streamweave_lab.errors import StateError, WentBackError
+from streamweave_lab.grouping import grouped
 from streamweave_lab.state.store import Info
 from streamweave_lab.state.stores.database import Database, TransactionalStore, execute_for_rows
 from streamweave_lab.state.stores.sqlite import SqliteStore
@@ -145,9 +146,7 @@ def readings_from(unread: Iterable[Unread], stopped: Iterable[tuple[str, int]], 
         blocks.setdefault(edge, {})[sender] = oldest, newest
         if sender == shard:
             own_unread_items[edge] = int(items)
-    stopped_by_edge: dict[str, set[int]] = {}
-    for edge, receiver in stopped:
-        stopped_by_edge.setdefault(edge, set()).add(receiver)
+    stopped_by_edge = grouped(stopped)
     return {
         edge: Reading(own_unread_items.get(edge, 0), frozenset(stopped_by_edge.get(edge, ())), blocks.get(edge, {}))
         for edge in (*blocks, *stopped_by_edge)

@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from streamweave_lab.engine.tracing.lateness import too_late_for
-from streamweave_lab.engine.tracing.steps import End, Move, Recording, Step, without_repeated_dates
+from streamweave_lab.engine.tracing.steps import Move, Recording, Step, without_repeated_dates
+from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import how_many, instant
 
 _SHOWN = 10
@@ -94,13 +95,8 @@ def way_of(recording: Recording, first: Step) -> ItemWay:
     """Return the way of an item of a source."""
     steps = _reached([first], lambda step: step.children)
     certain = set(_reached([first], lambda step: (child for child in step.children if child.is_exact)))
-    by_port: dict[str, list[Step]] = {}
-    ends: dict[tuple[str, str], list[End]] = {}
-    for step in steps:
-        if step.port:
-            by_port.setdefault(step.port, []).append(step)
-        for end in step.ends:
-            ends.setdefault((end.node, end.kind), []).append(end)
+    by_port = grouped((step.port, step) for step in steps if step.port)
+    ends = grouped(((end.node, end.kind), end) for step in steps for end in step.ends)
     lines = [(f"Item {first.n} of {first.node}{_at(first)}", "" if first.port else f": {recording.shown(first)}")]
     width = max(map(len, by_port), default=0)
     for port, group in by_port.items():

@@ -17,6 +17,7 @@ from typing import Any
 from streamweave_lab.engine.tracing.steps import Step
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.grouping import grouped
 from streamweave_lab.operators.replay.tables import table_in
 from streamweave_lab.operators.values.dataframes import columns_of_items
 
@@ -51,10 +52,7 @@ class Finder:
 
     @cached_property
     def _by_digest(self) -> dict[Hashable, list[int]]:
-        numbers: dict[Hashable, list[int]] = {}
-        for n, step in self.steps.items():
-            numbers.setdefault(_digest(step.item), []).append(n)
-        return numbers
+        return grouped((_digest(step.item), n) for n, step in self.steps.items())
 
 
 def _table_row(wanted: Any) -> dict[Any, Any] | None:

@@ -14,6 +14,7 @@ from streamweave_lab.engine.tracing.steps import Recording, Step
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.items.redaction import redact_item, show_item
+from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import DATES_BEGIN, how_many, some_of
 from streamweave_lab.views.display import picture_of
 
@@ -194,9 +195,7 @@ class Trace:
     def _placed(self, what: str, numbers: list[int]) -> str:
         """Return the numbers of items or results, by their sources or sinks if these differ."""
         places = self._recording.items if what == "item" else self._recording.results
-        by_node: dict[str, list[int]] = {}
-        for n in numbers:
-            by_node.setdefault(places[n - 1].node, []).append(n)
+        by_node = grouped((places[n - 1].node, n) for n in numbers)
         if len(by_node) == 1:
             return some_of(numbers)
         return ", ".join(f"{some_of(own)} ({node})" for node, own in by_node.items())

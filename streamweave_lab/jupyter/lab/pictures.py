@@ -11,12 +11,12 @@ outputs removes it.
 from __future__ import annotations
 
 import re
-from collections import defaultdict
 from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from streamweave_lab.grouping import grouped
 from streamweave_lab.jupyter.lab.channel import address, ask
 
 MARK = "streamweave"
@@ -47,10 +47,7 @@ def add_pictures(folder: Path, notebook: dict[str, Any]) -> None:
 
 def pictures(folder: Path, models: Collection[str]) -> dict[str, str]:
     """Return the pictures of widgets: new ones from kernels that answer, and otherwise the last that they drew."""
-    by_kernel = defaultdict(list)
-    for model in models:
-        if kernel := address(folder, model):
-            by_kernel[kernel].append(model)
+    by_kernel = grouped((kernel, model) for model in models if (kernel := address(folder, model)))
     for kernel, its_models in by_kernel.items():
         with suppress(TimeoutError):
             ask(kernel, {"do": "draw", "models": its_models}, _DRAW_SECONDS)

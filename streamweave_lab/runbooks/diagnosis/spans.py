@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import NamedTuple
 
+from streamweave_lab.grouping import grouped
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.diagnosis.findings import Finding
@@ -84,10 +85,7 @@ def lasting_findings(observed: Observations) -> Iterator[Finding]:
 
 def _recurring(observed: Observations, spans: list[_Span]) -> Iterator[Finding]:
     """Yield the troubles that come and go. One is over when it has stayed away for twice its longest recent pause."""
-    spans_by_key: dict[_Key, list[_Span]] = {}
-    for span in spans:
-        symptom = span.first.symptom
-        spans_by_key.setdefault((symptom.cause, symptom.node), []).append(span)
+    spans_by_key = grouped(((span.first.symptom.cause, span.first.symptom.node), span) for span in spans)
     for (cause, node), same_spans in spans_by_key.items():
         recent = same_spans[-_MIN_RECURRENCES:]
         if cause not in _RECURRING or len(recent) < _MIN_RECURRENCES or recent[-1].is_open:

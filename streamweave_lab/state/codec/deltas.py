@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.table_form import Form, in_form
+from streamweave_lab.grouping import grouped
 from streamweave_lab.state.codec.codec import decode, encode
 
 ENCODING = "tables"
@@ -64,9 +65,7 @@ def decode_tables(data: bytes) -> Any:
 
 def with_tables(snapshot: Any, frames: Iterable[Frame]) -> Any:
     """Return a snapshot with its tables in the places of their marks. Raises: StateError."""
-    by_table: dict[int, list[Frame]] = {}
-    for frame in frames:
-        by_table.setdefault(frame.table, []).append(frame)
+    by_table = grouped((frame.table, frame) for frame in frames)
 
     def fill_marks(value: Any) -> Any:
         kind = type(value)

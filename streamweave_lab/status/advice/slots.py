@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import inf, sqrt
 
+from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.advice.effect import Finding, items_taken
 from streamweave_lab.status.advice.offer import Advice, offer
@@ -112,9 +113,7 @@ def _is_read_flat_out(status: Status, node: NodeStatus) -> bool:
 
 def _sources_before(status: Status, node: NodeStatus) -> list[NodeStatus]:
     """Return the running sources whose items reach a node."""
-    senders: dict[str, list[str]] = {}
-    for edge in status.edges:
-        senders.setdefault(edge.receiver, []).append(edge.sender)
+    senders = grouped((edge.receiver, edge.sender) for edge in status.edges)
     reached = {node.name}
     for each in reversed(status.nodes):  # they are in topological order
         if each.name in reached:

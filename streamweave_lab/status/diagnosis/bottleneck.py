@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Container, Sequence
 from typing import NamedTuple
 
+from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import how_many
 
 # Thresholds for shares of time or of slots.
@@ -133,9 +134,7 @@ def _blocked_at_their_cause(edges: Sequence[EdgeUse]) -> list[EdgeUse]:
 
 def with_downstream(names: set[str], nodes: Sequence[NodeUse], edges: Sequence[EdgeUse]) -> list[NodeUse]:
     """Return the nodes in `names` and all after them. One pass suffices, because `nodes` are in topological order."""
-    receivers: dict[str, list[str]] = {}
-    for edge in edges:
-        receivers.setdefault(edge.sender, []).append(edge.receiver)
+    receivers = grouped((edge.sender, edge.receiver) for edge in edges)
     reached = set(names)
     for node in nodes:
         if node.name in reached:

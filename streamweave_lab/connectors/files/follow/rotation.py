@@ -17,7 +17,6 @@ Methods that return `Steps` are generators that yield to the event loop; `yield 
 from __future__ import annotations
 
 import sys
-from collections import defaultdict
 from contextlib import closing
 from pathlib import Path
 
@@ -31,6 +30,7 @@ from streamweave_lab.connectors.files.follow.followed_files import (
     target_of,
 )
 from streamweave_lab.connectors.files.follow.rotated_names import log_of, name_before_rotation, uncompressed_name
+from streamweave_lab.grouping import grouped
 
 _BEGINNING_BYTES = 16 * 1024
 """How many bytes identify a file that has not been read."""
@@ -75,13 +75,11 @@ class Matching:
                 yield from self._find_by_inode(track)
                 if count % FILES_PER_STEP == 0:
                     yield 0
-            unclaimed_by_log = defaultdict(list)
-            for entry in self._unclaimed_entries():
-                unclaimed_by_log[entry.log].append(entry)
+            unclaimed_by_log = grouped((entry.log, entry) for entry in self._unclaimed_entries())
             lost = [track for track in tracks if track not in self.entry_by_track or self._is_deleted(track)]
             # The track that has read most chooses first, because a longer fingerprint is better evidence.
             for track in sorted(lost, key=lambda track: (-track.fingerprint.read, track.text is None)):
-                yield from self._find_by_content(track, unclaimed_by_log[track.entry.log])
+                yield from self._find_by_content(track, unclaimed_by_log.get(track.entry.log, []))
         yield from self._classify_unclaimed()
 
     def _unclaimed_entries(self) -> list[Entry]:

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from math import inf, nextafter
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.capture import capture
 from streamweave_lab.engine.core.snapshots.unread import OWN_INPUT, UNREAD, entry_of
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
+from streamweave_lab.grouping import grouped
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -39,9 +40,7 @@ def snapshots_with_inputs(core: Core) -> dict[str, NodeSnapshot]:
         snapshots[runner.node.name] = snapshot = core.final_snapshots.get(runner.node.name) or capture(
             runner, is_final=True
         )
-        unread: dict[str, list[Any]] = {}
-        for edge, waiting in _waiting_for(runner):
-            unread.setdefault(edge, []).append(entry_of(waiting))
+        unread = grouped((edge, entry_of(waiting)) for edge, waiting in _waiting_for(runner))
         if unread:
             snapshot.marks[UNREAD] = unread
         if runner.stopper.is_inside and runner.ins:  # so that the node acts on its last watermarks again
