@@ -1,4 +1,4 @@
-"""File operations that work the same on Windows and on POSIX: locking, syncing a folder, moving and opening.
+"""File operations that work the same on Windows and on POSIX: locking, syncing, moving and opening.
 
 Stores and file connectors use these. The main difference is that Windows refuses to rename, replace or delete a file
 that a program has open, unless that program has allowed it.
@@ -13,6 +13,7 @@ from collections.abc import Callable
 from io import FileIO
 from pathlib import Path
 from threading import Event
+from typing import IO, Any
 
 _PAUSE_SECONDS = 0.02
 _TRIES = 50
@@ -29,6 +30,19 @@ def is_file_at(path: Path, handle: int) -> bool:
         return os.path.samestat(os.fstat(handle), path.stat())
     except FileNotFoundError:
         return False
+
+
+def sync_file(file: IO[Any]) -> None:
+    """Wait until all that was written to an open file is on the disk, also what Python has buffered."""
+    file.flush()
+    os.fsync(file.fileno())
+
+
+def truncate_durably(path: Path, size: int) -> None:
+    """Shorten a file to `size` bytes, and wait until that is on the disk."""
+    with path.open("r+b") as file:
+        file.truncate(size)
+        sync_file(file)
 
 
 def may_be_open(error: BaseException) -> bool:

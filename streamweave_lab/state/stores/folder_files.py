@@ -20,7 +20,7 @@ from uuid import uuid4
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.extras import needing
-from streamweave_lab.state.system_files import patiently, sync_folder
+from streamweave_lab.state.system_files import patiently, sync_file, sync_folder
 
 STALE = 3600.0
 """Seconds after which a temporary folder counts as left by a crash."""
@@ -152,8 +152,7 @@ class LocalFiles:
 def _write_durably(path: Path, content: bytes) -> None:
     with path.open("wb") as file:
         file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
+        sync_file(file)
 
 
 def _rename(source: Path, target: Path) -> None:

@@ -23,7 +23,7 @@ from typing import Any, Literal
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explained
-from streamweave_lab.state.system_files import lock, patiently, sync_folder
+from streamweave_lab.state.system_files import lock, patiently, sync_file, sync_folder
 
 _DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 TAIL = 1024
@@ -226,8 +226,7 @@ def replace_durably(path: Path, blocks: Iterable[bytes]) -> None:
     new = path.with_name(f"{path.name}.new")
     with new.open("wb") as file:
         file.writelines(blocks)
-        file.flush()
-        os.fsync(file.fileno())
+        sync_file(file)
     patiently(new.replace, path)  # retries on Windows while another program has the file open
     sync_folder(path.parent)
 

@@ -22,7 +22,7 @@ from typing import IO
 from streamweave_lab.connector_base.destination import begun_anew
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.state.file_errors import explain_errors
-from streamweave_lab.state.system_files import sync_folder
+from streamweave_lab.state.system_files import sync_file, sync_folder
 
 
 class PieceWriter:
@@ -90,5 +90,4 @@ def _fits(file: IO[bytes], offset: int, data: bytes) -> bool:
 def _write_at(file: IO[bytes], offset: int, data: bytes) -> None:
     file.seek(offset)
     file.write(data)
-    file.flush()
-    os.fsync(file.fileno())
+    sync_file(file)

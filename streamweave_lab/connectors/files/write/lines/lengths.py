@@ -6,14 +6,13 @@ calls `cut_back`. After a crash, `cut_back` can simply be called again.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
 from streamweave_lab.connectors.files.write.lines.moved_files import count_lines
-from streamweave_lab.state.system_files import sync_folder
+from streamweave_lab.state.system_files import sync_folder, truncate_durably
 
 _TAIL = 4096
 """The checksum covers this many bytes before the recorded size. It shows whether a file is still the same one."""
@@ -34,9 +33,7 @@ def cut_back(files: Sequence[Path], lengths: Mapping[str, Any]) -> tuple[int, Pa
     for file in files:
         size = lengths[file.name][0] if file.name in lengths else 0
         removed += count_lines(file, size).lines
-        with file.open("r+b") as opened:
-            opened.truncate(size)
-            os.fsync(opened.fileno())
+        truncate_durably(file, size)
         if file.name not in lengths:
             file.unlink()
             sync_folder(file.parent)

@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple, cast
 
 from streamweave_lab.connectors.files.write.growing_file import TAIL, digest
+from streamweave_lab.state.system_files import sync_file
 
 _COMPRESSED: dict[str, Callable[..., Any]] = {".gz": gzip.open, ".bz2": bz2.open, ".xz": lzma.open}
 _BLOCK = 1 << 20
@@ -92,8 +93,7 @@ def remove_bytes(place: Path, start: int, end: int | None = None) -> bool:
             file.seek(start)
             file.write(rest)
             file.truncate()  # last, so that a crash does not lose the rest
-            file.flush()
-            os.fsync(file.fileno())
+            sync_file(file)
         return True
     with open_file(place, "rb") as file:
         file.seek(start)

@@ -11,14 +11,13 @@ It may leave half an entry. Reading skips that, and the next `enter` rewrites th
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, NotRequired, TypedDict
 
 from streamweave_lab.connectors.files.write.growing_file import replace_durably
-from streamweave_lab.state.system_files import sync_folder
+from streamweave_lab.state.system_files import sync_file, sync_folder
 
 _MAX_ENTRIES = 1_000
 """How many entries stay when the record is shortened, which happens when it has twice as many."""
@@ -92,8 +91,7 @@ class Record:
             return
         with self._path.open("a", encoding="utf-8") as file:
             file.write(json.dumps(entry) + "\n")
-            file.flush()
-            os.fsync(file.fileno())
+            sync_file(file)
         if not self.entries:  # the file is new
             sync_folder(self._path.parent)
         self.entries.append(entry)

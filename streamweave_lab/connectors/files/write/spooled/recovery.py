@@ -15,7 +15,6 @@ become a file already. There are two ways to go on:
 from __future__ import annotations
 
 import lzma
-import os
 import zlib
 from collections.abc import Generator, Iterable
 from contextlib import closing, suppress
@@ -29,6 +28,7 @@ from streamweave_lab.connectors.files.write.growing_file import replace_durably
 from streamweave_lab.connectors.files.write.spooled.spools import BLOCK, Part, Spools
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.node import Node
+from streamweave_lab.state.system_files import truncate_durably
 
 _UNREADABLE = (ValueError, EOFError, lzma.LZMAError, zlib.error)
 """The errors of reading a damaged file."""
@@ -178,7 +178,7 @@ class Recovery:
     def _cut_spool(self) -> bool:
         """Cut the spool back to the checkpoint. Return False if it does not have those rows."""
         if fits := self._spool_has_part():
-            _cut(self._spool_path(self.part.number), self.part.size)
+            truncate_durably(self._spool_path(self.part.number), self.part.size)
         return fits
 
     def _cut_torn_row(self, number: int) -> Part:
@@ -191,7 +191,7 @@ class Recovery:
                 part.rows += 1
                 part.checksum = zlib.crc32(row, part.checksum or 0)
         if path.stat().st_size > part.size:
-            _cut(path, part.size)
+            truncate_durably(path, part.size)
             self._warn(f"a crash has left half a row for {self._file_path(number)}, which was removed")
         return part
 
@@ -225,9 +225,3 @@ class Recovery:
 
     def _warn(self, text: str) -> None:
         self._sink.tell("sink.file_changed", text, "warning")
-
-
-def _cut(path: Path, size: int) -> None:
-    with path.open("r+b") as file:
-        file.truncate(size)
-        os.fsync(file.fileno())

@@ -14,7 +14,6 @@ spool and its file, but never half a file. Converting the spool again mends both
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
@@ -32,7 +31,7 @@ from streamweave_lab.connectors.files.write.growing_file import check_can_create
 from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explain_errors
-from streamweave_lab.state.system_files import patiently, sync_folder
+from streamweave_lab.state.system_files import patiently, sync_file, sync_folder
 
 BLOCK = 1 << 20
 """How many bytes are read at a time."""
@@ -175,8 +174,7 @@ class Spools:
             try:
                 with draft.open("wb") as file, self.spool(writer, number).open("rb") as spool:
                     self.format.write(spool, file, schema)
-                    file.flush()
-                    os.fsync(file.fileno())
+                    sync_file(file)
                 # If this worker hangs after the check, the other one's `discard` removes the draft, and renaming fails.
                 if not is_done():
                     if may_go_back(self._sink):  # the run has a store, so it may be rolled back one day
