@@ -88,7 +88,6 @@ class LoopMonitor:
         self.lag = 0.0
         """How late the last heartbeat was."""
         self.longest_stall = 0.0
-        self.stalls = 0
         self._culprit = _Suspect()
         """The culprit of the latest stall."""
         self._seconds_by_suspect: dict[_Suspect, float] = {}
@@ -170,7 +169,6 @@ class LoopMonitor:
         self._run_seconds_at_beat = {id(runner): runner.run_seconds for core in cores for runner in core.runners}
         if self.lag > STALL_SECONDS:
             self.longest_stall = max(self.longest_stall, self.lag)
-            self.stalls += 1
             culprit = self._culprit = self._find_culprit(run_seconds_before)
             message = f"{culprit.text} blocked the event loop for {self.lag:.1f} s"
             for core in cores:

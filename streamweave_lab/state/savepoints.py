@@ -166,22 +166,20 @@ def _name_taken_error(graph: str, name: str) -> StateError:
 # --- Reading ---
 
 
-def read_savepoint(store: Store, graph: str, name: str, shard: int | None = None) -> Checkpoint:
-    """Return a savepoint as a checkpoint of `graph`. For one of workers, return its head or the part of `shard`.
+def read_savepoint(store: Store, graph: str, name: str) -> Checkpoint:
+    """Return a savepoint as a checkpoint of `graph`. For one of workers, return its head.
 
     Raises: StateError naming the damage, or the savepoints that exist.
     """
     head = _head_info(store, graph, check_name(name))
     if head is None:
         raise _missing_error(store, graph, name)
-    stored_as = stored_name(graph, name, shard)
-    found = head if shard is None else next(iter(store.list(stored_as)), None)
-    if found is None or found.problems:
-        why = f"shard {shard} is missing" if found is None else "; ".join(found.problems)
+    if head.problems:
+        why = "; ".join(head.problems)
         raise StateError(
             f"savepoint {name!r} of {graph} is damaged: {why}; use another one, or a copy of the store", code="damaged"
         )
-    return replace(store.read(stored_as, found.id), graph=graph)
+    return replace(store.read(stored_name(graph, name), head.id), graph=graph)
 
 
 def shards_of(head: Checkpoint | Info) -> int:

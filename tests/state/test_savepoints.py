@@ -14,6 +14,7 @@ from streamweave_lab.state.savepoints import (
     list_savepoints,
     read_savepoint,
     shards_of,
+    stored_name,
     write_of_workers,
     write_savepoint,
 )
@@ -97,6 +98,6 @@ def test_a_savepoint_of_workers_is_listed_and_deleted_as_one(tmp_path):
             saved = write_of_workers(store, db, "s", checkpoint("layout"), parts, 4)
         assert list_savepoints(store, "g") == (saved,)
         assert shards_of(read_savepoint(store, "g", "s")) == saved.shards == 4
-        assert read_savepoint(store, "g", "s", 2).nodes["n"].value() == 2
+        assert store.latest(stored_name("g", "s", 2)).nodes["n"].value() == 2
         delete_savepoint(store, "g", "s")
         assert store._stored_names() == ()
