@@ -8,8 +8,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from datetime import UTC, datetime
 from threading import RLock
 from typing import Protocol
+
+UTC_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+"""The instant from which wall times and event times are counted."""
+NAIVE_EPOCH = datetime(1970, 1, 1)
+"""The same for datetimes without a time zone."""
 
 
 class Clock(Protocol):

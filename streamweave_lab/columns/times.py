@@ -8,12 +8,12 @@ result through the graph. A watermark is a source's promise that no row with an 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from datetime import datetime, timedelta, tzinfo
+from datetime import timedelta, tzinfo
 from typing import Any, overload
 
 import numpy as np
 
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.clock import NAIVE_EPOCH, SYSTEM_CLOCK
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import values_of
 from streamweave_lab.columns.vector import EXACT, Array, Vector, distinct_of, largest, taken
@@ -21,7 +21,6 @@ from streamweave_lab.graph.batch import all_behind, behind
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.on_columns import NeedsRows
 
-_EPOCH = datetime(1970, 1, 1)
 _MICROSECOND = timedelta(microseconds=1)
 _MICROSECONDS_PER_HOUR = 3_600_000_000
 _NO_VALID_TIME = "an item has no valid event time"
@@ -144,7 +143,7 @@ def _utc_offsets(local: Array, zone: tzinfo) -> Array | int:
     """Return by how many microseconds the clocks of a zone are ahead of UTC at these local times."""
 
     def offset(microseconds: int) -> int:
-        return (zone.utcoffset(_EPOCH + microseconds * _MICROSECOND) or timedelta()) // _MICROSECOND
+        return (zone.utcoffset(NAIVE_EPOCH + microseconds * _MICROSECOND) or timedelta()) // _MICROSECOND
 
     if zone.utcoffset(None) is not None:  # a fixed offset
         return offset(0)

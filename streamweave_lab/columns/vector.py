@@ -7,7 +7,7 @@ called labels, and their indexes codes. So "b", "a", "b" becomes the codes 0, 1,
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Any, Literal, NamedTuple
 
 import numpy as np
@@ -15,6 +15,7 @@ import pyarrow as pa
 import pyarrow.compute  # the first cast would import it, in the middle of a run
 from numpy.typing import DTypeLike, NDArray
 
+from streamweave_lab.clock import NAIVE_EPOCH, UTC_EPOCH
 from streamweave_lab.graph.on_columns import NeedsRows
 
 Array = NDArray[Any]
@@ -25,11 +26,10 @@ EXACT = 2**53
 
 _MAX_CACHED_LABELS = 8192
 """Up to this many labels keep their codes in the source's next batch. Arrow must hash them again for each batch."""
-_EPOCH = datetime(1970, 1, 1)
 _MICROSECOND = timedelta(microseconds=1)
 _MICROSECONDS_IN = {"s": 1_000_000, "ms": 1_000, "us": 1}
 _VALID_MICROSECONDS = range(
-    (datetime(2, 1, 1) - _EPOCH) // _MICROSECOND, (datetime(9999, 1, 1) - _EPOCH) // _MICROSECOND
+    (datetime(2, 1, 1) - NAIVE_EPOCH) // _MICROSECOND, (datetime(9999, 1, 1) - NAIVE_EPOCH) // _MICROSECOND
 )
 """The times that Python's datetime can hold, with a year to spare at each end."""
 
@@ -137,7 +137,7 @@ def distinct_of(values: Array) -> tuple[Array, Array]:
 def microseconds_of(moment: datetime) -> int:
     """Return the value that a datetime has in a Vector."""
     # Not `-`, which a subclass such as pandas' Timestamp overrides.
-    since: Any = datetime.__sub__(moment, _EPOCH if moment.tzinfo is None else _EPOCH.replace(tzinfo=UTC))
+    since: Any = datetime.__sub__(moment, NAIVE_EPOCH if moment.tzinfo is None else UTC_EPOCH)
     microseconds: int = since // _MICROSECOND
     return microseconds
 

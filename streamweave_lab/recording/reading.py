@@ -34,7 +34,7 @@ from streamweave_lab.recording.entries import (
     segments_in,
     unpack_entries,
 )
-from streamweave_lab.recording.recorder import IDLE_SECONDS, ROUTINE_EVENTS
+from streamweave_lab.recording.recorder import IDLE_SECONDS
 from streamweave_lab.recording.starts import starts_in
 from streamweave_lab.recording.writer import wait_for_last_writes
 from streamweave_lab.showing import how_many, instant, show
@@ -43,7 +43,7 @@ from streamweave_lab.state.find_store import as_store
 from streamweave_lab.state.lease import is_recent, process_identity
 from streamweave_lab.state.record_storage import RecordStorage, record_storage_of
 from streamweave_lab.state.store import Store
-from streamweave_lab.status.document import MAX_EVENTS, EventStatus, Status
+from streamweave_lab.status.document import MAX_EVENTS, ROUTINE_EVENTS, EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd, as_killed
 
 _READ_ATTEMPTS = 3

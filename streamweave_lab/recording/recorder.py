@@ -26,7 +26,7 @@ from streamweave_lab.recording import vitals
 from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MOMENT, ROUTINE, Entry
 from streamweave_lab.recording.segments import thin_by_half
 from streamweave_lab.recording.writer import Writer
-from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.document import ROUTINE_EVENTS, EventStatus, Status
 from streamweave_lab.status.ending import run_end_of
 from streamweave_lab.status.run_end import RunEnd
 
@@ -38,8 +38,6 @@ IDLE_SECONDS = 60.0
 """The time between two heartbeats of a run in which nothing changes."""
 RECENT_SECONDS = 600.0
 """For how long entries are kept in memory."""
-ROUTINE_EVENTS = {"checkpoint.committed": 1, "node.item_refused": 10, "node.item_skipped": 10}
-"""Events that may come every second, and how many of them a Status has for each node."""
 _USUAL_SHARE = 0.004
 """The share of processor time that sampling aims at. For this, pauses grow up to BEHIND_SECONDS."""
 _LARGEST_SHARE = 0.015

@@ -36,6 +36,8 @@ from streamweave_lab.status.run_end import RunEnd
 STATUS_VERSION = 1
 MAX_EVENTS = 200
 """A Status has only this many events, the newest first."""
+ROUTINE_EVENTS = {"checkpoint.committed": 1, "node.item_refused": 10, "node.item_skipped": 10}
+"""Events that may come every second, and how many of them a Status has for each node. More would push out others."""
 
 T = TypeVar("T")
 

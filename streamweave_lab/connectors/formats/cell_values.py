@@ -13,12 +13,11 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime, time, timedelta
 
+from streamweave_lab.graph.items.number_dates import EXCEL
 from streamweave_lab.graph.values.casting import TRUTH_WORDS
 
 MISSING = frozenset({"", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "\\N"})
 """The texts that stand for a missing value."""
-EXCEL = "excel"
-"""The `date_format` of serial dates such as 45352.5, which count the days since 1900."""
 
 
 def _number_pattern(decimal: str, thousands: str, other_groups: str = "") -> re.Pattern[str]:

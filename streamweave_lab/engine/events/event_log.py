@@ -26,7 +26,7 @@ from streamweave_lab.engine.events.refused_items import RefusalExamples
 from streamweave_lab.graph.checks.user_functions import kind_of
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item
 from streamweave_lab.showing import printable, show_text, show_traceback
-from streamweave_lab.status.document import EndCause, EventStatus
+from streamweave_lab.status.document import ROUTINE_EVENTS, EndCause, EventStatus
 from streamweave_lab.status.losses import LOSS_WARNINGS, Loss, by_the_end, leftovers_text, losses_text, warns_of_order
 
 Observer = Callable[[str, EventStatus, float], None]
@@ -120,8 +120,6 @@ KEPT = 200
 """How many events a run keeps."""
 _END_EVENTS = {"run.stopped", "run.drained", "run.drain_timed_out"}
 """Events that say how a run has ended."""
-_MAX_PER_NODE = {"checkpoint.committed": 1, "node.item_refused": 10, "node.item_skipped": 10}
-"""How many of these frequent events are kept for each node. More would push out others, and the Status counts them."""
 _ONCE_PER_MESSAGE = LOSS_WARNINGS | {"node.state_lost", "node.edit_ignored", "run.changed", "run.earlier_losses"}
 """Events that every shard adds with the same message. Only the first is kept."""
 _ONCE_PER_FAILOVER = {"store.went_back", "source.going_back", "sink.going_back"}
@@ -276,9 +274,9 @@ class Events:
         recent_messages = (each.message for each in older if entry.at - each.at < _FAILOVER_SECONDS)
         if entry.event in _ONCE_PER_FAILOVER and entry.message in recent_messages:
             return
-        if entry.event in _MAX_PER_NODE:
+        if entry.event in ROUTINE_EVENTS:
             similar = [each for each in older if (each.event, each.node) == (entry.event, entry.node)]
-            room = _MAX_PER_NODE[entry.event] - 1  # the new one takes a place too
+            room = ROUTINE_EVENTS[entry.event] - 1  # the new one takes a place too
             surplus = {id(each) for each in similar[room:]}
             older = tuple(each for each in older if id(each) not in surplus)
         self.newest = (entry, *older[: KEPT - 1])

@@ -14,9 +14,10 @@ The function that is made here carries up to three attributes for the engine:
 from __future__ import annotations
 
 from collections.abc import Callable
-from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from datetime import date, datetime, time, timedelta, tzinfo
 from typing import Any, NamedTuple
 
+from streamweave_lab.clock import NAIVE_EPOCH, UTC_EPOCH
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import function_name, kind_of
 from streamweave_lab.graph.fields.expressions import Expression
@@ -28,8 +29,6 @@ from streamweave_lab.showing import show
 Zone = str | tzinfo
 """The name of a time zone, such as "Europe/Berlin"; an offset, such as "+01:00"; or a ZoneInfo."""
 
-_EPOCH = datetime(1970, 1, 1)
-_UTC_EPOCH = _EPOCH.replace(tzinfo=UTC)
 _subtract = datetime.__sub__  # also for a pandas Timestamp, whose own operators are ten times as slow
 
 
@@ -126,7 +125,7 @@ def _in_zone(read: Callable[[Any], Any], zone: tzinfo | None, *, has_parts: bool
     """
     # The offset of the zone if it never changes; otherwise None.
     fixed: timedelta | None = None if zone is None else zone.utcoffset(None)
-    epoch = _EPOCH + (fixed or timedelta())  # what a clock with that offset showed when 1970 began in UTC
+    epoch = NAIVE_EPOCH + (fixed or timedelta())  # what a clock with that offset showed when 1970 began in UTC
 
     def event_time(item: Any) -> float:
         return seconds_of(read(item))
@@ -134,7 +133,7 @@ def _in_zone(read: Callable[[Any], Any], zone: tzinfo | None, *, has_parts: bool
     def at_once(items: list[Any]) -> list[float]:
         values = [read(item) for item in items]
         is_local = fixed is not None and bool(values) and getattr(values[0], "tzinfo", None) is None
-        seconds = seconds_since(epoch if is_local else _UTC_EPOCH, values)
+        seconds = seconds_since(epoch if is_local else UTC_EPOCH, values)
         # That shortcut gives None unless all values are datetimes of the same kind.
         return [seconds_of(each) for each in values] if seconds is None else seconds
 

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import UTC, date, datetime, timedelta
+from datetime import date, datetime, timedelta
 from itertools import repeat
 from math import isfinite
 from numbers import Real
 from operator import sub
 from typing import Any, SupportsFloat
 
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.clock import SYSTEM_CLOCK, UTC_EPOCH
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.number_dates import digits_format
 from streamweave_lab.showing import show
@@ -25,7 +25,6 @@ UNITS = {"milliseconds": 1_000, "microseconds": 1_000_000, "nanoseconds": 1_000_
 
 _ADD_ZONE = 'give the source the zone in which it was recorded, such as zone="UTC"'
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 _EARLIEST_LIKELY = 1e8
 """Seconds since 1970: a day in 1973. Another unit is only suspected if it gives a later date."""
@@ -100,7 +99,7 @@ def _times_of_whole_batch(time: Callable[[Any], Any], items: list[Any]) -> list[
             return converted
         times: list[Any] = [time(item) for item in items]
         if times and isinstance(times[0], datetime):
-            seconds = seconds_since(_EPOCH, times)
+            seconds = seconds_since(UTC_EPOCH, times)
             return list(map(to_seconds, times)) if seconds is None else seconds
         return times if isfinite(sum(times, 0.0)) else None  # true only if all are finite and can be added to a float
     except user_failure():

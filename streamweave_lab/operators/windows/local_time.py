@@ -12,13 +12,13 @@ twice, and a longer one grows: the day has 25 hours. When they jump over the sta
 from __future__ import annotations
 
 from bisect import bisect_left
-from datetime import UTC, date, datetime, timedelta, tzinfo
+from datetime import UTC, date, timedelta, tzinfo
 from math import floor
 
+from streamweave_lab.clock import UTC_EPOCH
 from streamweave_lab.graph.checks.zones import find_zone
 
 _HOUR, _DAY = 3600, 86_400
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _FIRST, _LAST = -62_000_000_000, 253_000_000_000
 """Instants that a datetime can hold in every zone."""
 _HISTORY = range(-130 * 365 * _DAY, 130 * 365 * _DAY, 30 * _DAY)
@@ -110,7 +110,7 @@ class LocalWindows:
     def _utc_offset(self, instant: int) -> int:
         """Return how many seconds the local clock is ahead of UTC."""
         clamped = min(max(instant, _FIRST), _LAST)
-        shift = (_EPOCH + timedelta(seconds=clamped)).astimezone(self._zone).utcoffset()
+        shift = (UTC_EPOCH + timedelta(seconds=clamped)).astimezone(self._zone).utcoffset()
         return int(shift.total_seconds()) if shift else 0
 
 
@@ -125,11 +125,11 @@ class LocalMonths(LocalWindows):
     def _reading_at_start(self, number: int) -> int:
         cycles, month = divmod(number * self._months, _CYCLE_MONTHS)
         first = date(1970 + month // 12, 1 + month % 12, 1)
-        return (cycles * _CYCLE_DAYS + (first - _EPOCH.date()).days) * _DAY
+        return (cycles * _CYCLE_DAYS + (first - UTC_EPOCH.date()).days) * _DAY
 
     def _position(self, instant: int) -> tuple[int, int]:
         reading = instant + self._utc_offset(instant)
         cycles, days = divmod(reading // _DAY, _CYCLE_DAYS)
-        day = _EPOCH + timedelta(days)
+        day = UTC_EPOCH + timedelta(days)
         number = (cycles * _CYCLE_MONTHS + (day.year - 1970) * 12 + day.month - 1) // self._months
         return number, reading - self._reading_at_start(number)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import UTC, date, datetime, timedelta
+from datetime import date, datetime, timedelta
 from itertools import repeat
 from math import nan
 from typing import Any
@@ -12,6 +12,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
+from streamweave_lab.clock import NAIVE_EPOCH, UTC_EPOCH
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.graph.items.event_time import seconds_since
 from streamweave_lab.graph.values.missing import is_missing
@@ -22,8 +23,6 @@ Floats = NDArray[np.float64]
 
 _PLAIN = {float, int, bool, type(None), EventTime, np.float64}
 """The types that NumPy converts to floats by itself; None becomes NaN. EventTime is a float of seconds since 1970."""
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_NAIVE_EPOCH = _EPOCH.replace(tzinfo=None)
 _LARGEST = 1e300
 """Larger numbers are not drawn, because the distance between two of them could overflow."""
 
@@ -49,7 +48,7 @@ def time_of(value: Any) -> datetime | None:
         with suppress(ValueError):
             return datetime.fromisoformat(value)
     if (seconds := number_of(value)) is not None and DATES_BEGIN < seconds < DATES_END:
-        return _EPOCH + timedelta(seconds=seconds)
+        return UTC_EPOCH + timedelta(seconds=seconds)
     return None
 
 
@@ -90,7 +89,7 @@ def milliseconds(column: list[Any], offset: timedelta) -> Floats:
     Times without a zone are not shifted. Each branch is a fast path for a column of one type; the end takes any.
     """
     shift = offset.total_seconds()
-    if elapsed := seconds_since(_EPOCH, column):  # datetimes with a zone, as windows send them
+    if elapsed := seconds_since(UTC_EPOCH, column):  # datetimes with a zone, as windows send them
         return _to_milliseconds(np.fromiter(elapsed, np.float64, len(elapsed)), shift)
     kinds = set(map(type, column))
     if kinds <= {float, int, EventTime}:
@@ -102,7 +101,7 @@ def milliseconds(column: list[Any], offset: timedelta) -> Floats:
         with suppress(ValueError):
             column, kinds = list(map(datetime.fromisoformat, column)), {datetime}
     if all(issubclass(kind, datetime) and kind.__name__ != "NaTType" for kind in kinds):
-        for epoch, added_seconds in ((_EPOCH, shift), (_NAIVE_EPOCH, 0.0)):
+        for epoch, added_seconds in ((UTC_EPOCH, shift), (NAIVE_EPOCH, 0.0)):
             with suppress(TypeError):  # these have a zone and the epoch has none, or the other way round
                 spans = map(datetime.__sub__, column, repeat(epoch))  # many times faster than that of pandas
                 return _to_milliseconds(np.fromiter(map(timedelta.total_seconds, spans), np.float64), added_seconds)
@@ -120,4 +119,4 @@ def _to_milliseconds(seconds: Floats, ahead: float) -> Floats:
 def _shifted_seconds(time: datetime | None, shift: float) -> float:
     if time is None:
         return nan
-    return (time - _NAIVE_EPOCH).total_seconds() if time.tzinfo is None else (time - _EPOCH).total_seconds() + shift
+    return (time - NAIVE_EPOCH).total_seconds() if time.tzinfo is None else (time - UTC_EPOCH).total_seconds() + shift

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Mapping
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import date, datetime, time, timedelta
 from decimal import Context, Decimal, Inexact, InvalidOperation
 from functools import partial
 from math import isnan, nan
@@ -19,13 +19,12 @@ from typing import Any
 import pyarrow as pa
 from msgspec.msgpack import Ext
 
+from streamweave_lab.clock import NAIVE_EPOCH, UTC_EPOCH
 from streamweave_lab.connector_base.row_fields import check_no_others, checked_names, row_fields
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_cell_value
 
 Convert = Callable[[Any], Any]
 _NANOSECONDS_PER_UNIT = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_NAIVE_EPOCH = _EPOCH.replace(tzinfo=None)
 _MICROSECOND = timedelta(microseconds=1)
 _INT64 = range(-(2**63), 2**63)
 
@@ -169,10 +168,10 @@ def _time_cell(python_type: type, unit: int, value: Any, *, has_zone: bool) -> i
     if not issubclass(type(value), python_type) or (getattr(value, "tzinfo", None) is not None) != has_zone:
         return None
     if python_type is time:
-        value = datetime.combine(_EPOCH, value)
+        value = datetime.combine(UTC_EPOCH, value)
     span = value
     if python_type is not timedelta:
-        span = value - (_EPOCH if has_zone else _NAIVE_EPOCH)
+        span = value - (UTC_EPOCH if has_zone else NAIVE_EPOCH)
     ticks, remainder = divmod(int(span // _MICROSECOND) * 1000 + nanoseconds_of(value), unit)
     return ticks if not remainder and ticks in _INT64 else None
 
@@ -183,7 +182,7 @@ def _date_cell(value: Any) -> int | None:
         is_date = value.tzinfo is None and value.time() == time() and not nanoseconds_of(value)
     else:
         is_date = isinstance(value, date)
-    return value.toordinal() - _EPOCH.toordinal() if is_date else None
+    return value.toordinal() - UTC_EPOCH.toordinal() if is_date else None
 
 
 _CONVERTER_BY_TYPE_NAME: dict[str, Convert] = {

@@ -8,18 +8,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from functools import partial
 from typing import Any
 
 import pyarrow as pa
 
+from streamweave_lab.clock import UTC_EPOCH
 from streamweave_lab.connectors.formats.arrow.pandas_metadata import period_frequency, period_texts
 
 Values = Callable[..., list[Any]]
 """Takes an Arrow array, and returns its values."""
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _TICK_BY_UNIT = {"s": timedelta(seconds=1), "ms": timedelta(milliseconds=1), "us": timedelta(microseconds=1)}
 _MAX_TICKS = {unit: timedelta(days=4_000_000) // tick for unit, tick in _TICK_BY_UNIT.items()}
 """The largest raw timestamp, by unit, that NumPy may convert. It is more than any datetime needs.
@@ -94,10 +94,10 @@ def _timestamps(column: Any) -> list[Any]:
         return _by_pyarrow(column)
     if kind.tz in (None, "UTC"):
         zone = None if kind.tz is None else pa.lib.string_to_tzinfo(kind.tz)  # `as_py` would import pandas
-        epoch = _EPOCH.replace(tzinfo=zone)
+        epoch = UTC_EPOCH.replace(tzinfo=zone)
         return [None if each is None else epoch + each for each in _since_epoch(column)]
     zone = pa.scalar(0, kind).as_py().tzinfo  # the zone as pyarrow would give it
-    return [None if each is None else (_EPOCH + each).astimezone(zone) for each in _since_epoch(column)]
+    return [None if each is None else (UTC_EPOCH + each).astimezone(zone) for each in _since_epoch(column)]
 
 
 def _since_epoch(column: Any) -> list[timedelta | None]:

@@ -21,6 +21,7 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Any
 
+from streamweave_lab.clock import UTC_EPOCH
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import expression_of, names_of
 from streamweave_lab.graph.items.item_fields import fields_or_none
@@ -28,15 +29,13 @@ from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.folds.several import Aggregates, compiled, listed
 from streamweave_lab.showing import show
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-
 
 def as_datetime(seconds: float, zone: tzinfo = UTC) -> datetime | None:
     """Return an event time as a datetime, and NaN as None. Raises: ValueError if no datetime can hold it."""
     if seconds != seconds:  # NaN
         return None
     try:
-        return (_EPOCH + timedelta(seconds=seconds)).astimezone(zone)
+        return (UTC_EPOCH + timedelta(seconds=seconds)).astimezone(zone)
     except (OverflowError, ValueError):
         raise ValueError(
             f"the event time {seconds:g} is not within the years 1 to 9999; event times are seconds since 1970, so "
