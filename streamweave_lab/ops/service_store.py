@@ -4,11 +4,12 @@ A service in one process keeps its checkpoints in the folder `checkpoints`. With
 `checkpoints.db` next to that folder. The command `run` calls `continue_in`, which copies the state at the first such
 start. The folder is out of date from then on, so commands call `refuse_if_left` before they open it.
 
-Both take `place`, the path or URL of a store as the user gave it, and ignore URLs and stores with other names.
+All take `place`, the path or URL of a store as the user gave it, and ignore URLs and stores with other names.
 """
 
 from __future__ import annotations
 
+import os
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
@@ -20,6 +21,15 @@ from streamweave_lab.errors import StateError
 # The names that the command `deploy` gives to the store.
 FOLDER_STORE = "checkpoints"
 SQLITE_STORE = "checkpoints.db"
+
+
+def create_private(place: str) -> None:
+    """If `place` is the missing SQLite store of a unit, create it for its user alone. Others may read its folder."""
+    from streamweave_lab.state.stores.sqlite import SqliteStore
+
+    if place == f"{os.environ.get('STATE_DIRECTORY')}/{SQLITE_STORE}" and not Path(place).exists():
+        with closing(SqliteStore(place)) as store, store.transaction():
+            Path(place).chmod(0o600)
 
 
 def continue_in(place: str) -> None:

@@ -18,7 +18,8 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from math import isinf
+from math import inf, isinf
+from pathlib import Path
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -35,6 +36,8 @@ from streamweave_lab.threads import soon_on
 SOCKET = "NOTIFY_SOCKET"
 WATCHDOG_USEC = "WATCHDOG_USEC"
 WATCHDOG_PID = "WATCHDOG_PID"
+RELOAD_ANSWER = "RELOAD_ANSWER_FILE"
+"""Our own units set this to the file from which their ExecReload= takes its exit code."""
 
 # --- While a run starts ---
 
@@ -99,6 +102,7 @@ def notifying(run: BaseRun, environ: Mapping[str, str] = os.environ) -> Iterator
     """Report `run` to systemd from the running loop; for Type=notify-reload or notify.
 
     - READY=1 when the run is ready, when it is taken over in a pause, or when this process waits as a standby.
+      Also if it runs but is still not ready after 5 s, because `systemctl` would wait as long as a server is away.
     - RELOADING=1 and READY=1 around each reload. If it was refused, STATUS= says why.
     - EXTEND_TIMEOUT_USEC= every 5 s during a start, a drain or a reload.
     - WATCHDOG=1 at half of WATCHDOG_USEC, from the run's loop, so that it stops while the loop is blocked.
@@ -139,6 +143,7 @@ class Notifier:
         self._on_ready = on_ready
         self._has_sent_ready = False
         """Whether the first READY=1 was sent."""
+        self._running_since = inf
         self._reloads_under_way = 0
         """How many reloads are between `reload_begins` and `reload_ended`."""
         self._refusal = ""
@@ -172,6 +177,8 @@ class Notifier:
         self._reloads_under_way -= 1
         self._refusal = refused
         self._send_ready_again()
+        with contextlib.suppress(KeyError, OSError):  # then nobody waits, or systemd's timeout ends the wait
+            Path(os.environ[RELOAD_ANSWER]).write_text("1" if refused else "0", encoding="ascii")
 
     def close(self) -> None:
         """Report that the process is about to end."""
@@ -192,7 +199,10 @@ class Notifier:
         """Send the run's status line. Add READY=1 when it has become ready, and ask for time while it needs some."""
         status = self._run.status()
         assignments = [status_line(summary(status, self._refusal))]
-        has_started = status.ready or status.state == "paused" or stands_by(status)
+        if status.state == "running":
+            self._running_since = min(self._running_since, SYSTEM_CLOCK.now())
+        runs_unready = status.state == "running" and SYSTEM_CLOCK.now() - self._running_since >= CHECK_SECONDS
+        has_started = status.ready or runs_unready or status.state == "paused" or stands_by(status)
         if has_started and not self._has_sent_ready:
             self._has_sent_ready = True
             self._on_ready()

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import chdir, contextmanager
+from contextlib import chdir, contextmanager, suppress
 from hashlib import sha256
 from pathlib import Path
 
@@ -104,6 +104,9 @@ def working_in(folder: Path, bundle: Path) -> Iterator[list[str]]:
     if folder.resolve() == bundle.resolve():
         raise LoadError(f"--work-in {folder} is the bundle itself; name another folder, or leave the option out")
     kept = update_folder(folder, {name: (bundle / name).read_bytes() for name in manifest.data}, manifest)
+    for name in manifest.data:
+        with suppress(OSError):  # an edited copy may be another user's
+            (folder / name).chmod((bundle / name).stat().st_mode & 0o777 | 0o600)  # no more public than its original
     sys.path.insert(0, str(bundle.resolve()))
     with chdir(folder):
         yield kept

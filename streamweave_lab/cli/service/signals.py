@@ -29,6 +29,7 @@ from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.errors import IllegalMoveError
+from streamweave_lab.ops.logs.journal import for_journal
 from streamweave_lab.ops.systemd import notifier_of
 from streamweave_lab.status.shards.parts import stands_by
 
@@ -43,6 +44,8 @@ ENDING = [signal.SIGINT, signal.SIGTERM]
 """The signals that end the run."""
 _EXPLAIN_DELAY_SECONDS = 1.5
 """If a signal has had no effect after this time, the user gets the reason."""
+RELOAD_WAIT_SECONDS = 10.0
+"""How long systemd waits for a valid configuration to reach all nodes. An invalid one is refused at once."""
 
 
 @contextlib.contextmanager
@@ -174,11 +177,18 @@ def _reload(run: BaseRun, say: Say, verify: float) -> None:
         _reopen_files(run)
     if notifier is not None:
         notifier.reload_begins()
+    first_answer = threading.Lock()  # on workers, the run answers on another thread
+
+    def tell_systemd(refused: str = "") -> None:
+        if notifier is not None and first_answer.acquire(blocking=False):
+            notifier.reload_ended(refused)
+
+    # The change waits behind the items of a sink whose server is away.
+    asyncio.get_running_loop().call_later(verify + RELOAD_WAIT_SECONDS, tell_systemd)
 
     def ended(sentence: str, refused: str = "") -> None:
-        say(sentence)
-        if notifier is not None:
-            notifier.reload_ended(refused)
+        say(for_journal(sentence, "warning" if refused else "info"))
+        tell_systemd(refused)
 
     if run.config is None or not files_of(run.config):  # not an error: logrotate sends SIGHUP to every service
         ended("there is no configuration file to reload; the files of sinks were reopened")

@@ -2,17 +2,21 @@
 
 The service runs as a user of its own, and home directories are often closed to other users. `needed_files` lists what
 the service must reach, and `access_problems` checks the permissions for "others" along each of these paths.
+A unit also hides home and temporary folders. `mounts_for` says which parts of them it must show for an input.
 """
 
 from __future__ import annotations
 
 import os
+import re
 import stat
 import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from shlex import quote
 
+_HIDDEN_FOLDER = re.compile(r"/home(/[^/]+)?|/root|/run/user/\d+|/tmp|/var/tmp")
+"""A home or temporary folder, which ProtectHome= or PrivateTmp= hides."""
 _MAX_LINKS = 40
 """Links that Linux follows in one path."""
 _SHEBANG_BYTES = 4096
@@ -36,6 +40,28 @@ def needed_files(program: str, folder: str | None, target: str) -> tuple[Path, .
         modules = (sys.modules.get(file_or_module), sys.modules[__name__])
         paths += [Path(file) for module in modules if (file := getattr(module, "__file__", None))]
     return tuple(dict.fromkeys(step for path in paths for step in _follow_links(path)))
+
+
+def without_pattern(path: Path) -> Path:
+    """Return the folder in which a pattern is searched, or `path` if it is no pattern."""
+    return next(each for each in (path, *path.parents) if not re.search(r"[*?[]", str(each)))
+
+
+def is_hidden_folder(path: Path) -> bool:
+    """Return whether this is a whole home or temporary folder."""
+    return bool(_HIDDEN_FOLDER.fullmatch(str(path)))
+
+
+def mounts_for(path: Path) -> Iterator[Path]:
+    """Yield what a unit must mount to see a file, folder or pattern; nothing if that is not hidden.
+
+    For a file this is its folder if possible, because a mounted file stays the same when its original is replaced.
+    """
+    fixed = without_pattern(path)
+    for step in _follow_links(fixed):
+        if any(map(is_hidden_folder, step.parents)):
+            is_folder = fixed != path or os.path.isdir(step)  # noqa: PTH112 - Path.is_dir raises in a closed folder
+            yield step if is_folder or is_hidden_folder(step.parent) else step.parent
 
 
 def access_problems(paths: Iterable[Path]) -> Iterator[str]:

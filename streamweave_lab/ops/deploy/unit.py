@@ -7,12 +7,20 @@ enough time to save its state at the end. Strings that begin with "#" become com
 
 from __future__ import annotations
 
+import hashlib
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
 from streamweave_lab.config.sources import variable_of
-from streamweave_lab.ops.deploy.access import access_problems, needed_files
+from streamweave_lab.ops.deploy.access import (
+    access_problems,
+    is_hidden_folder,
+    mounts_for,
+    needed_files,
+    without_pattern,
+)
 from streamweave_lab.ops.deploy.deployment import Deployment, raise_problems
 from streamweave_lab.ops.deploy.names import unit_problem
 from streamweave_lab.ops.deploy.unit_syntax import (
@@ -24,24 +32,29 @@ from streamweave_lab.ops.deploy.unit_syntax import (
     variable,
 )
 from streamweave_lab.ops.service_store import FOLDER_STORE, SQLITE_STORE
+from streamweave_lab.ops.systemd import RELOAD_ANSWER
 
-NOTIFY_RELOAD = 253
-"""The first version of systemd that knows Type=notify-reload. Older ones treat it as Type=simple."""
-_FIRST_WITH_CREDENTIALS = 250
-"""The first that knows %d, the folder of credentials."""
+USUAL_VERSION = 253
+"""The version of systemd that is assumed if none is known."""
+_OLDEST_VERSION = 247
+"""The first that knows all restrictions of the unit."""
 _FIRST_WITH_RESTART_STEPS = 254
 """The first that can wait longer before each restart."""
 
 _CONFIG_FOLDER = "/etc/streamweave"
 
+_RELOAD = (
+    f"rm -f ${RELOAD_ANSWER}; kill -HUP $MAINPID; "
+    f"until [ -s ${RELOAD_ANSWER} ]; do kill -0 $MAINPID || exit; sleep 0.1; done; "
+    f"exit $(cat ${RELOAD_ANSWER})"
+)
+"""Sends SIGHUP, and exits with the run's answer. With Type=notify-reload, a refused reload could not fail."""
+
 _HARDENING = """\
-DynamicUser=yes
-UMask=0077
 NoNewPrivileges=yes
 CapabilityBoundingSet=
 AmbientCapabilities=
 ProtectSystem=strict
-ProtectHome={home}
 ProtectProc=invisible
 PrivateTmp=yes
 PrivateDevices=yes
@@ -76,7 +89,7 @@ class Systemd:
     deployment: Deployment
     executable: str
     """The absolute path of `streamweave-lab`."""
-    version: int = NOTIFY_RELOAD
+    version: int = USUAL_VERSION
     """The version of systemd on the machine where the unit will run."""
     grace: int | None = None
     """Seconds from the signal to the kill; by default as long as the parts of an orderly end may take."""
@@ -112,21 +125,74 @@ class Systemd:
         yield _temporary_folder_problem("executable", self.executable)
         yield _temporary_folder_problem("working directory", folder or "/")
         yield _temporary_folder_problem("graph", deployment.target)
-        if self.version < _FIRST_WITH_CREDENTIALS:
-            yield f"systemd {self.version}: must be {_FIRST_WITH_CREDENTIALS} or newer, for credentials"
+        yield from (self._input_problem(path, reader) for path, reader in self.deployment.inputs.items())
+        if self.version < _OLDEST_VERSION:
+            yield f"systemd {self.version}: must be {_OLDEST_VERSION} or newer, to restrict the service"
         if self.watchdog < 0:
             yield f"watchdog {self.watchdog}: must be 0 seconds or more"
         if self.shards and not self.workers:
             yield "--shards: needs --workers; add it, or leave this option out"
 
+    def _input_problem(self, path: Path, reader: str) -> str | None:
+        if not path.expanduser().is_absolute() and not self.working_directory:
+            return f"{reader} reads {path}, but a unit starts in /; write the full path, or give --working-directory"
+        if is_hidden_folder(without_pattern(self.full_path(path))):
+            return f"{reader} reads {path}, but a unit cannot see a whole home or temporary folder; use a folder in it"
+        return path_problem(f"input of {reader}", str(self.full_path(path)))
+
+    @property
+    def user(self) -> str:
+        """The service's user and group. Its prefix sets it apart from those of the system."""
+        name = self.deployment.name
+        is_valid = re.fullmatch(r"[\w-]{1,28}", name)  # systemd allows 31 characters, and no dot
+        return f"sw-{name if is_valid else hashlib.sha256(name.encode()).hexdigest()[:12]}"
+
+    @property
+    def state(self) -> Path:
+        """The only folder in which the service can keep files."""
+        return Path("/var/lib/streamweave", self.deployment.name)
+
+    def full_path(self, path: Path) -> Path:
+        """Return where a path of the graph leads in the service."""
+        start = self.state / "files" if self.deployment.bundle else Path(self.working_directory or "/")
+        return start / path.expanduser()
+
     @property
     def needed_files(self) -> tuple[Path, ...]:
-        """The files and folders that the run needs."""
-        return needed_files(self.executable, self.working_directory, self.deployment.target)
+        """The program and code that must be on the machine. A bundle brings its own."""
+        deployment = self.deployment
+        return () if deployment.bundle else needed_files(self.executable, self.working_directory, deployment.target)
+
+    @property
+    def inputs(self) -> dict[Path, str]:
+        """Who reads each file or folder, by its full path."""
+        return {without_pattern(self.full_path(path)): reader for path, reader in self.deployment.inputs.items()}
+
+    @property
+    def mounts(self) -> list[Path]:
+        """The parts of home and temporary folders that the service can see."""
+        return sorted({mount for path in self.deployment.inputs for mount in mounts_for(self.full_path(path))})
+
+    @property
+    def view(self) -> list[str]:
+        """The settings that hide home folders, but for the program and the inputs. Specifiers are not escaped."""
+        homes = "tmpfs" if self.mounts else "yes"
+        if any(path.parts[:2] in (("/", "home"), ("/", "root")) for path in self.needed_files):
+            homes = "read-only"
+        escaped = (re.sub(r"""([\\"' :])""", r"\\\1", str(mount)) for mount in self.mounts)
+        return [f"ProtectHome={homes}", *(f"BindReadOnlyPaths=-{mount}" for mount in escaped)]
 
     def notes(self) -> Iterator[str]:
-        """Yield a sentence with the remedy for everything that may keep the unit from starting on this machine."""
+        """Yield a sentence with the remedy for everything that the service needs of its machine."""
+        etc = f"{_CONFIG_FOLDER}/{self.deployment.name}"
         yield from access_problems(self.needed_files)
+        for path, reader in self.inputs.items():
+            yield f"{reader} will read {path} as the user {self.user}; put it there, or write another full path"
+            if path in self.mounts and path.suffix:
+                yield f"if {path} is replaced or rotated, the service needs a restart; move it into a folder of its own"
+        yield from (f"put the secret {name} into {etc}/{name}" for name in self.deployment.secrets)
+        if variables := self.deployment.variables:
+            yield f"the code reads {', '.join(variables)}; put a line NAME=value for each into {etc}/environment"
 
 
 def units(options: Systemd) -> dict[str, str]:
@@ -152,6 +218,8 @@ def unit(options: Systemd) -> str:
         ],
         [
             "[Service]",
+            *_user_lines(options),
+            *_secret_lines(options),
             *_command_lines(options),
             *_timeout_lines(options),
             *_restart_lines(options),
@@ -161,6 +229,32 @@ def unit(options: Systemd) -> str:
         ["[Install]", "WantedBy=multi-user.target"],
     ]
     return "\n\n".join("\n".join(lines) for lines in sections) + "\n"
+
+
+def _user_lines(options: Systemd) -> list[str]:
+    return [
+        f"User={options.user}",
+        "# install.sh adds this user and leaves out DynamicUser=, so that others can read the results.",
+        "DynamicUser=yes",
+        f"StateDirectory=streamweave/{options.deployment.name}",
+    ]
+
+
+def _secret_lines(options: Systemd) -> list[str]:
+    """Return the settings that pass the secrets, and the token that authorizes requests to control the run."""
+    deployment = options.deployment
+    runtime = f"streamweave/{deployment.name}"  # in /run, which is %t
+    copies = f"%t/{runtime}/secrets"
+    originals = " ".join(f"{_CONFIG_FOLDER}/{deployment.name}/{name}" for name in ("token", *deployment.secrets))
+    return [
+        "# Root copies the secrets at each start and reload; LoadCredential= would not renew them.",
+        f"RuntimeDirectory={runtime}/secrets {runtime}/reload",
+        "RuntimeDirectoryMode=2700",  # the 2 gives the copies to the service's group
+        f"ReadOnlyPaths={copies}",  # so the service cannot plant a link where root writes
+        *(f"{when}=+/usr/bin/install -m 440 -t {copies} {originals}" for when in ("ExecStartPre", "ExecReload")),
+        f"Environment=STREAMWEAVE_TOKEN_FILE={copies}/token {RELOAD_ANSWER}=%t/{runtime}/reload/answer",
+        *(f"Environment={variable_of(name)}_FILE={copies}/{name}" for name in deployment.secrets),
+    ]
 
 
 def _command_lines(options: Systemd) -> list[str]:
@@ -173,20 +267,16 @@ def _command_lines(options: Systemd) -> list[str]:
         arguments += ["--workers", str(options.workers)]
     if options.shards:
         arguments += ["--shards", str(options.shards)]
-    if options.version >= NOTIFY_RELOAD:
-        why = f"Systemd before {NOTIFY_RELOAD} treats it as Type=simple; --systemd-version writes a unit for that one."
-        service_type = "notify-reload"
-        reload_lines = []
-    else:
-        why = f"With --systemd-version {NOTIFY_RELOAD} or newer, `systemctl reload` waits for the result."
-        service_type = "notify"
-        reload_lines = ["ExecReload=/bin/kill -HUP $MAINPID"]
+    # An empty SQLite file would count as damaged, so the run itself creates that one.
+    create = f"mkdir -p {store}; " if store == FOLDER_STORE else ""
+    close_state = f"cd {state}; {create}touch -a history.jsonl; chmod -f go= history.jsonl {store} || true"
     return [
-        f"# {why}",
-        f"Type={service_type}",
+        "Type=notify",
         "NotifyAccess=main",
+        "# Other users can read the results, but not the state.",
+        f"ExecStartPre={command('/bin/sh', ['-c', close_state])}",
         f"ExecStart={command(options.executable, arguments)}",
-        *reload_lines,
+        f"ExecReload={command('/bin/sh', ['-c', _RELOAD])}",
         "KillSignal=SIGTERM",
         "KillMode=mixed",
     ]
@@ -220,14 +310,12 @@ def _restart_lines(options: Systemd) -> list[str]:
 
 
 def _environment_lines(options: Systemd) -> list[str]:
-    """Return the settings for state, secrets, variables and the working directory."""
+    """Return the settings for variables and the working directory."""
     deployment = options.deployment
-    credentials = ("token", *deployment.secrets)  # the token authorizes requests that control the run
-    lines = [f"StateDirectory=streamweave/{deployment.name}", "StateDirectoryMode=0700"]
-    lines += [f"LoadCredential={name}:{_CONFIG_FOLDER}/{deployment.name}/{name}" for name in credentials]
-    lines.append("Environment=STREAMWEAVE_TOKEN_FILE=%d/token PYTHONUNBUFFERED=1")
+    lines = [f"EnvironmentFile=-{_CONFIG_FOLDER}/{deployment.name}/environment", "Environment=PYTHONUNBUFFERED=1"]
     lines += [f"Environment={variable(name, value)}" for name, value in deployment.log_variable.items()]
-    lines += [f"Environment={variable_of(name)}_FILE=%d/{name}" for name in deployment.secrets]
+    if any(Path.home() in path.parents for path in options.inputs):  # the code may find it by ~ or Path.home()
+        lines.append(f"Environment={variable('HOME', str(Path.home()))}")
     if folder := options.working_directory:
         lines.append(f"WorkingDirectory={escape_specifiers(folder)}")
         lines.append(f"Environment={variable('PYTHONPATH', folder)}")
@@ -235,9 +323,8 @@ def _environment_lines(options: Systemd) -> list[str]:
 
 
 def _hardening_lines(options: Systemd) -> list[str]:
-    """Return the settings that restrict the run. Home directories are hidden unless the run needs a file in one."""
-    in_home = any(path.parts[:2] in (("/", "home"), ("/", "root")) for path in options.needed_files)
-    lines = _HARDENING.format(home="read-only" if in_home else "yes").splitlines()
+    """Return the settings that restrict the run."""
+    lines = [*map(escape_specifiers, options.view), *_HARDENING.splitlines()]
     # Worker processes use semaphores, which RemoveIPC= could remove.
     has_workers = options.workers or options.deployment.workers  # of the whole graph, or of single nodes
     return [line for line in lines if line != "RemoveIPC=yes"] if has_workers else lines

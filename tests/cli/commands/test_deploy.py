@@ -87,10 +87,11 @@ def test_what_the_unit_calls_is_what_run_understands(call, tmp_path):
 def test_the_unit_is_for_the_systemd_of_this_machine_unless_told_otherwise(call, tmp_path, monkeypatch):
     asked = ("systemd", FLIGHTS, "--to", "unit", "--executable", "/usr/bin/streamweave-lab")
     monkeypatch.setattr(deploy_module, "_local_systemd_version", lambda: 252)
-    assert mentions(call(*asked).stderr, "written for systemd 252 (Type=notify)")
+    assert mentions(call(*asked).stderr, "written for systemd 252")
     monkeypatch.setattr(deploy_module, "_local_systemd_version", lambda: None)
-    assert mentions(call(*asked).stderr, "written for systemd 253 (Type=notify-reload)")
-    assert "Type=notify-reload\n" in (tmp_path / "unit/flights.service").read_text()
+    assert mentions(call(*asked).stderr, "written for systemd 253")
+    assert call(*asked, "--systemd-version", "254").stderr.endswith("\nsudo sh unit/install.sh\n")
+    assert "RestartSteps=" in (tmp_path / "unit/flights.service").read_text()
 
 
 def test_prometheus_is_written_with_rules_and_targets(call, tmp_path):

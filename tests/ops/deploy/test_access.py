@@ -75,7 +75,7 @@ ROOTS_HOME = Path(pwd.getpwuid(0).pw_dir)
 
 @pytest.mark.skipif(ROOTS_HOME.stat().st_mode & 0o001 != 0, reason="the home of root is open here")
 def test_a_unit_for_a_program_in_a_private_home_has_a_note_and_can_read_homes(tmp_path: Path):
-    open_one = Systemd(deployed(tmp_path), "/usr/bin/true", 252)
+    open_one = Systemd(replace(deployed(tmp_path), secrets=()), "/usr/bin/true", 252)
     assert list(open_one.notes()) == []
     asked = replace(open_one, executable=str(ROOTS_HOME / "venv/bin/streamweave-lab"))
     (note,) = asked.notes()

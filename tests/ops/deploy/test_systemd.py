@@ -6,6 +6,7 @@ import re
 import subprocess
 import sys
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from click import UsageError
@@ -63,12 +64,6 @@ def test_systemd_rates_the_unit_as_secure(asked, tmp_path):
     assert re.search(r"Overall exposure level for plant.service: 1\.\d OK", said.stdout)
 
 
-def test_from_systemd_253_on_a_reload_reports_its_result(asked):
-    found = service(unit(replace(asked, version=253)))
-    assert found["Type"] == ["notify-reload"]
-    assert "ExecReload" not in found  # SIGHUP would be sent twice
-
-
 def test_a_unit_can_suspend_on_sigterm(asked):
     (command,) = service(unit(asked))["ExecStart"]
     assert "--on-term" not in command
@@ -77,15 +72,18 @@ def test_a_unit_can_suspend_on_sigterm(asked):
     assert "--drain-timeout 40 --on-term suspend" in command
 
 
-def test_before_systemd_253_a_reload_is_a_signal(asked):
-    found = service(unit(asked))
+@pytest.mark.parametrize("version", [252, 257])
+def test_a_reload_copies_the_secrets_before_it_sends_its_one_signal(asked, version):
+    found = service(unit(replace(asked, version=version)))
     assert found["Type"] == ["notify"]
-    assert found["ExecReload"] == ["/bin/kill -HUP $MAINPID"]
+    copy, signal = found["ExecReload"]
+    assert copy in found["ExecStartPre"]
+    assert "kill -HUP $$MAINPID" in signal
 
 
-def test_a_systemd_without_credentials_is_refused(asked):
+def test_a_systemd_that_cannot_restrict_the_service_is_refused(asked):
     with pytest.raises(ConfigError, match=wording("systemd is too old")):
-        replace(asked, version=249)
+        replace(asked, version=246)
 
 
 def test_the_timeout_for_stopping_is_the_grace_period(asked):
@@ -103,13 +101,10 @@ def test_the_exit_code_decides_about_a_restart(asked):
     assert "WatchdogSec" not in service(unit(replace(asked, watchdog=0)))
 
 
-def test_secrets_are_credentials_and_state_has_a_folder(asked):
+def test_secrets_are_copied_and_state_has_a_folder(asked):
     found = service(unit(asked))
-    assert found["LoadCredential"] == [
-        "token:/etc/streamweave/plant/token",
-        "sink.password:/etc/streamweave/plant/sink.password",
-    ]
-    assert "STREAMWEAVE_SINK__PASSWORD_FILE=%d/sink.password" in found["Environment"]
+    assert found["ExecStartPre"][0].endswith(" /etc/streamweave/plant/token /etc/streamweave/plant/sink.password")
+    assert "STREAMWEAVE_SINK__PASSWORD_FILE=%t/streamweave/plant/secrets/sink.password" in found["Environment"]
     assert found["StateDirectory"] == ["streamweave/plant"]
     assert "--checkpoint %S/streamweave/plant/checkpoints" in found["ExecStart"][0]
 
@@ -223,3 +218,48 @@ def test_restarts_never_end_and_their_pauses_grow(asked):
     assert "\nStartLimitIntervalSec=0\n" in text
     assert "\nRestartSteps=6\nRestartMaxDelaySec=120\n" in text
     assert "RestartSteps" not in unit(asked)
+
+
+@pytest.mark.parametrize("name", ["users", "root", "1", "a.b", "x" * 200])
+def test_the_user_has_a_valid_name_that_the_system_does_not_use(asked, name):
+    (user,) = service(unit(replace(asked, deployment=replace(asked.deployment, name=name))))["User"]
+    assert re.fullmatch(r"sw-[\w-]{1,28}", user)
+
+
+def reading(asked, path):
+    return replace(asked, deployment=replace(asked.deployment, inputs={Path(path): "the source log"}))
+
+
+@pytest.mark.parametrize(
+    ("path", "mount"),
+    [
+        ("/home/ada/data/*/*.log", "/home/ada/data"),
+        ("/home/ada/data/app.log", "/home/ada/data"),
+        ("/home/ada/app.log", "/home/ada/app.log"),
+        ("/var/tmp/inbox/app.log", "/var/tmp/inbox"),
+    ],
+)
+def test_an_input_in_a_hidden_folder_is_mounted_and_named(asked, path, mount):
+    found = service(unit(reading(asked, path)))
+    assert (found["ProtectHome"], found["BindReadOnlyPaths"]) == (["tmpfs"], [f"-{mount}"])
+    assert any(mount in note for note in reading(asked, path).notes())
+
+
+def test_code_that_finds_its_input_by_the_home_folder_gets_the_same_one(asked, monkeypatch):
+    monkeypatch.setenv("HOME", "/home/ada")
+    assert "HOME=/home/ada" in service(unit(reading(asked, "~/data/*.log")))["Environment"]
+
+
+@pytest.mark.parametrize("path", ["app.log", "/tmp/*.log", "/home/ada", "/home/*/app.log", "/home/ada/a\nb"])
+def test_an_input_that_the_service_could_not_see_is_refused(asked, path):
+    with pytest.raises(ConfigError, match="the source log"):
+        reading(asked, path)
+
+
+@pytest.mark.systems
+@needs_systemd
+def test_systemd_reads_an_unusual_mount_unchanged(asked, tmp_path):
+    folder = """/home/ada/it's "50%" a:b\\c"""
+    path = tmp_path / "plant.service"
+    path.write_text(unit(reading(asked, f"{folder}/*.log")))
+    assert f"BindReadOnlyPaths: -{folder}:{folder}:rbind" in verified(path, SYSTEMD_LOG_LEVEL="debug")[1]

@@ -3,16 +3,19 @@ from __future__ import annotations
 import asyncio
 import os
 import re
+import signal
 import sys
 from collections.abc import AsyncIterator, Iterator
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.cli.service.signals import handle_signals
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.ops.systemd import notifier_of, notifying
+from streamweave_lab.ops.systemd import RELOAD_ANSWER, notifier_of, notifying
 from tests.messages import mentions, wording
 from tests.ops.systemd.notify_manager import Manager, Message, managing
 from tests.status.example import on_cluster
@@ -44,6 +47,13 @@ def endless(name: str = "endless", *, held: bool = False) -> sw.Graph:
     return sw.Graph(name, sw.Replay("ticks", ticks()) >> sink)
 
 
+async def next_ready(manager: Manager) -> Message:
+    while True:
+        for message in await manager.hears():
+            if "READY" in message:
+                return message
+
+
 def test_a_run_is_ready_then_stopping_and_both_once(manager: Manager) -> None:
     async def main() -> None:
         run = endless().start()
@@ -69,6 +79,44 @@ def test_a_waiting_standby_has_started(manager: Manager, monkeypatch: pytest.Mon
         with notifying(run, manager.environ):
             (first,) = await manager.hears()
             assert (first["READY"], first["STATUS"]) == ("1", "it stands by")
+            await run.stop()
+
+    asyncio.run(main())
+
+
+def test_a_run_that_stays_unready_has_started_and_says_why(manager: Manager, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("streamweave_lab.ops.systemd.CHECK_SECONDS", 0.02)
+
+    async def main() -> None:
+        run = endless().start()
+        waiting = run.status().model_copy(update={"state": "running", "ready": False, "reasons": ("Kafka is away",)})
+        monkeypatch.setattr(run, "status", lambda: waiting)
+        with notifying(run, manager.environ):
+            assert "Kafka is away" in (await next_ready(manager))["STATUS"]
+            await run.stop()
+
+    asyncio.run(main())
+
+
+def test_a_reload_behind_a_waiting_sink_is_answered_and_fails_only_for_a_wrong_file(
+    manager: Manager, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    file, answer = tmp_path / "settings.toml", tmp_path / "answer"
+    file.write_text("schema_version = 1")
+    monkeypatch.setenv(RELOAD_ANSWER, str(answer))
+
+    async def main() -> None:
+        run = endless(held=True).start(Settings.load(file))
+        with handle_signals(run, 1, lambda _: None), notifying(run, manager.environ):
+            await next_ready(manager)
+            while not run.status().nodes[-1].held:  # noqa: ASYNC110
+                await asyncio.sleep(0)
+            for limit, seconds, expected in [(5, 0.02, "0"), (0, 600, "1")]:
+                monkeypatch.setattr("streamweave_lab.cli.service.signals.RELOAD_WAIT_SECONDS", seconds)
+                file.write_text(f"schema_version = 1\nlimit = {limit}")
+                signal.raise_signal(signal.SIGHUP)
+                await next_ready(manager)
+                assert (answer.read_text(), run.config.limit) == (expected, 3)
             await run.stop()
 
     asyncio.run(main())

@@ -158,11 +158,13 @@ class Life:
         self._service.configure(rises="tomorrow")
         self._systemd.reload()
         self._service.until_ready()
+        assert self._systemd.reloading.returncode == 1
         self.prometheus.scrape_for(60)
         self.prometheus.must_fire("StreamweaveReloadFailed")
         self._service.configure()
         self._systemd.reload()
         self._service.until_ready()
+        assert self._systemd.reloading.returncode == 0
 
     def checkpoint(self) -> None:
         """Stand in for the regular checkpoints of one loop, whose runs rarely last for 30 seconds here."""
@@ -283,10 +285,11 @@ class Life:
 
     def _kill_worker_after(self, begin: Callable[[], None]) -> None:
         self.prometheus.scrape()
-        worker = self._some_worker()
+        worker, lost = self._some_worker(), self._service.lost_workers()
         begin()
         self._systemd.kill_worker(worker)
         self._service.until("its shards had moved", lambda: worker not in self._service.workers())
+        self._service.until("it was counted", lambda: self._service.lost_workers() > lost)  # shards may move first
         self._service.until_ready()
         self.prometheus.may_fire("StreamweaveWorkerLost", 600)
         self.prometheus.scrape()

@@ -116,6 +116,10 @@ class Service:
         shards = self.http.get("/status").raise_for_status().json()["shards"]
         return sorted({int(shard["worker"].rpartition(":")[2]) for shard in shards if shard["worker"]})
 
+    def lost_workers(self) -> float:
+        metrics = self.http.get("/metrics").raise_for_status().text
+        return float(re.search(r"^streamweave_cluster_workers_lost_total.* (\S+)$", metrics, re.MULTILINE)[1])
+
     def complaints(self) -> list[str]:
         """Return the lines of the log that no event of a life explains: errors, and warnings about nodes or data."""
         found = []

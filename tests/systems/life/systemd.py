@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import select
 import shlex
 import signal
 import socket
@@ -28,7 +29,10 @@ class Systemd:
         self._notices = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self._notices.bind("")  # Linux chooses a free name
         self._notices.setblocking(False)
-        self._is_ready = self._awaits_reloading = False
+        self._is_ready = False
+        self._variables: dict[str, str] = {}
+        self.reloading: subprocess.Popen | None = None
+        """The last command of the last reload."""
 
     def load(self, unit: str) -> None:
         """Do as `systemctl daemon-reload`."""
@@ -39,8 +43,8 @@ class Systemd:
                 self._settings[name].append(self._here(value))
 
     def _here(self, value: str) -> str:
-        value = value.replace("%S", "/var/lib").replace("%d", "/etc/streamweave/shop")
-        for place in ("/opt/", "/etc/", "/var/lib/"):
+        value = value.replace("%S", "/var/lib").replace("%t", "/run")
+        for place in ("/opt/", "/etc/", "/var/lib/", "/run/"):
             value = value.replace(place, f"{self._root}{place}")
         return value
 
@@ -61,13 +65,19 @@ class Systemd:
     def start(self, *once: str) -> None:
         """Start the process, with the options that are for one start."""
         self.is_ready()  # forget what the last process has said
-        self._is_ready = self._awaits_reloading = False
+        self._is_ready = False
         variables = dict(word.split("=", 1) for line in self._settings["Environment"] for word in shlex.split(line))
         variables["PYTHONPATH"] += f"{os.pathsep}{REPOSITORY}"
+        variables["STATE_DIRECTORY"] = f"{self._root}/var/lib/{self._setting('StateDirectory')}"
         variables["PATH"] = os.defpath
         variables["TMPDIR"] = str(self._root / "tmp")
         variables["NOTIFY_SOCKET"] = "@" + self._notices.getsockname()[1:].decode()
         variables["WATCHDOG_USEC"] = self._setting("WatchdogSec") + "000000"
+        self._variables = variables
+        for folder in self._setting("RuntimeDirectory").split():
+            (self._root / "run" / folder).mkdir(parents=True, exist_ok=True)
+        for line in self._settings["ExecStartPre"]:
+            assert self._spawn(line).wait() == 0
         with self.journal.open("a") as journal:
             self._process = psutil.Popen(
                 [*self.command, *once],
@@ -79,13 +89,23 @@ class Systemd:
             )
 
     def reload(self) -> None:
-        """Ask for a reload. The service is not ready until it has said that the reload is over."""
-        self._is_ready, self._awaits_reloading = False, True
-        if self._setting("Type") == "notify-reload":
-            self._process.send_signal(signal.SIGHUP)
-        else:
-            command = self._setting("ExecReload").replace("$MAINPID", str(self._process.pid))
-            subprocess.run(shlex.split(command), check=True)
+        """Ask for a reload. The service is not ready until the last command for that has ended."""
+        self._end_reload()
+        *preparations, last = self._settings["ExecReload"]
+        for line in preparations:
+            assert self._spawn(line).wait() == 0
+        self.reloading = self._spawn(last, MAINPID=str(self._process.pid))
+        # So that what follows meets a reload which has begun.
+        while self.exit_code() is None and self.reloading.poll() is None and "RELOADING=1" not in self._listen():
+            select.select([self._notices], [], [], 0.1)
+
+    def _spawn(self, line: str, **variables: str) -> subprocess.Popen:
+        return subprocess.Popen(shlex.split(line.lstrip("+").replace("$$", "$")), env=self._variables | variables)
+
+    def _end_reload(self) -> None:
+        if self.reloading is not None:
+            self.reloading.kill()
+            self.reloading.wait()
 
     def stop(self) -> None:
         """Send the unit's signal to the main process."""
@@ -116,20 +136,23 @@ class Systemd:
     # --- What systemd knows ---
 
     def is_ready(self) -> bool:
-        """Return whether the process has said READY=1 since its start or reload."""
+        """Return whether the process has said READY=1 since its start, and no reload is under way."""
+        self._listen()
+        return self._is_ready and (self.reloading is None or self.reloading.poll() is not None)
+
+    def _listen(self) -> list[str]:
+        said = []
         with suppress(BlockingIOError):
             while True:
-                said = self._notices.recv(4096).decode().splitlines()
-                if "RELOADING=1" in said:
-                    self._awaits_reloading = False
-                if "READY=1" in said and not self._awaits_reloading:
-                    self._is_ready = True
-        return self._is_ready
+                said += self._notices.recv(4096).decode().splitlines()
+        self._is_ready |= "READY=1" in said
+        return said
 
     def exit_code(self) -> int | None:
         """Return None while the main process lives. After its end, kill the others, as KillMode=mixed does."""
         code = self._process.poll()
         if code is not None:
+            self._end_reload()
             while self._others:
                 with suppress(psutil.NoSuchProcess):
                     self._others.pop().kill()

@@ -55,40 +55,36 @@ from streamweave_lab.cli.options import WholeSeconds
 @click.option("--sqlite", is_flag=True, help="Keep the state in a SQLite file instead of a folder, as workers do.")
 @click.option("--systemd-version", type=int, help="The version on the target machine; default: this machine's, or 253.")
 def systemd(target: str, folder: Path, executable: Path | None, systemd_version: int | None, **options: Any) -> None:
-    """Write a systemd unit.
+    """Write a systemd unit, and the script that installs it.
 
-    GRAPH is module:graph or file.py:graph. From systemd 253 on, the unit has Type=notify-reload. Before that it has
-    Type=notify with ExecReload=, which does not wait for the result of a reload.
+    GRAPH is a folder that `bundle` has written. It may also be module:graph or file.py:graph, if you install the code
+    and its libraries yourself.
     """
-    from streamweave_lab.ops.deploy.unit import NOTIFY_RELOAD, Systemd, units
+    from streamweave_lab.ops.deploy.installer import with_installer
+    from streamweave_lab.ops.deploy.unit import USUAL_VERSION, Systemd
 
     if sys.platform == "win32":
         raise click.UsageError("Windows has no systemd, and a unit needs the paths of Linux; write it there or in WSL")
-    version = systemd_version or _local_systemd_version() or NOTIFY_RELOAD  # the first version with Type=notify-reload
+    version = systemd_version or _local_systemd_version() or USUAL_VERSION
     deployment, options = load_deployment(target, options, pre_stop=0)
+    if deployment.bundle:
+        if executable or options["working_directory"]:
+            raise click.UsageError("a bundle is installed in /opt; leave out --executable and --working-directory")
+        options["working_directory"] = f"/opt/streamweave/{deployment.name}/app"
+        executable = Path(options["working_directory"], ".venv/bin/streamweave-lab")
     executable = executable or Path(sys.executable).with_name("streamweave-lab")  # the PATH of a service may lack it
     unit = Systemd(deployment, str(executable), version, **options)
-    write(folder, units(unit))
-    service_type = "notify-reload" if version >= NOTIFY_RELOAD else "notify"
-    config_folder = f"/etc/streamweave/{deployment.name}"
+    write(folder, with_installer(unit, folder))
     advise(
         *(f"note: {note}" for note in (*unit.notes(), *deployment.notes())),
         # One note for each sink that writes outside the only folder in which the unit may write.
-        *(f"note: {note}" for note in deployment.files_outside(f"/var/lib/streamweave/{deployment.name}")),
+        *(f"note: {note}" for note in deployment.files_outside(str(unit.state))),
     )
     if options["working_directory"] is None and (import_note := _note_if_not_installed(target)):
         advise(import_note)
     advise(
-        f"written for systemd {version} (Type={service_type}); --systemd-version writes for another",
-        f"first, once: install -d {config_folder}, with the token in {config_folder}/token (mode 0600)"
-        + "".join(f", and {name} in {config_folder}/{name}" for name in deployment.secrets),
-    )
-    if deployment.config:
-        advise(f"then: install -m 644 {shlex.quote(str(folder / deployment.config.name))} {config_folder}/")
-    advise(
-        f"then: install -m 644 {shlex.quote(f'{folder / deployment.name}.service')} /etc/systemd/system/ && "
-        f"systemctl daemon-reload && "
-        f"systemctl enable --now {deployment.name}",
+        f"written for systemd {version}; install and start it with:",
+        f"sudo sh {shlex.quote(str(folder / 'install.sh'))}",
     )
 
 
