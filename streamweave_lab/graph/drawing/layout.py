@@ -15,6 +15,8 @@ from dataclasses import dataclass, field
 from itertools import combinations, pairwise
 from typing import NamedTuple
 
+from streamweave_lab.grouping import grouped
+
 Point = tuple[float, float]
 
 GAP = 24.0
@@ -165,15 +167,12 @@ class Hop:
 def _layer_numbers(names: Sequence[str], links: Sequence[Link]) -> dict[str, int]:
     """Return the layer of each node: the length of its longest path. A source lies right before what it feeds."""
     depth = dict.fromkeys(names, 0)
+    targets_of = grouped((link.source, link.target) for link in links)
     for name in names:
-        for link in links:
-            if link.source == name:
-                depth[link.target] = max(depth[link.target], depth[name] + 1)
-    targets = {link.target for link in links}
-    for name in names:
-        next_layers = [depth[link.target] for link in links if link.source == name]
-        if name not in targets and next_layers:
-            depth[name] = min(next_layers) - 1
+        for target in targets_of.get(name, ()):
+            depth[target] = max(depth[target], depth[name] + 1)
+    for source in targets_of.keys() - {link.target for link in links}:
+        depth[source] = min(depth[target] for target in targets_of[source]) - 1
     return depth
 
 

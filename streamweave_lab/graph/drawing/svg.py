@@ -20,7 +20,7 @@ from typing import Literal
 from streamweave_lab.graph.drawing.layout import Box, Layout, Link, Point, layout
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape, describe, split_port
 
-Tone = Literal["neutral", "ok", "busy-low", "busy-high", "blocked-low", "blocked-high", "ended", "failed", "marked"]
+Tone = Literal["neutral", "ok", "ended", "failed", "marked"]
 """The state of a node in a run, as its colour shows it. A node is marked if it holds the run up."""
 
 MARGIN = 10.0
@@ -37,22 +37,16 @@ _ROLE_COLOURS = {"source": ("#0f766e", "#17a398"), "step": ("#41506b", "#7f90ad"
 _TONE_COLOURS: Mapping[str, tuple[str, str]] = {
     "neutral": ("#5b6675", "#8793a3"),
     "ok": ("#23744c", "#3fa373"),
-    "busy-low": ("#945600", "#c98413"),
-    "busy-high": ("#b3261e", "#e5635b"),
-    "blocked-low": ("#5c6270", "#8d94a3"),
-    "blocked-high": ("#3a3e47", "#8d94a3"),
     "ended": ("#5b6675", "#8793a3"),
     "failed": ("#b3261e", "#e5635b"),
     "marked": ("#a84a00", "#e06f00"),
 }
 _SIGNS = {
-    "busy-low": "m-4 3l4 -4l4 4",
-    "busy-high": "m-4 0l4 -4l4 4m-8 5l4 -4l4 4",
     "ended": "m-3 -3h6v6h-6z",
     "marked": "m0 -5v6m0 2v2",
     "failed": "m-3 -3l6 6m0 -6l-6 6",
 }
-"""The SVG path of the small sign before a caption: one or two chevrons, a square, an exclamation mark, a cross."""
+"""The SVG path of the small sign before a caption: a square, an exclamation mark, a cross."""
 _DOTTED = "0.1 5"
 _SPECIAL_LINES = {"error": ("#e0474c", "6 4"), "late": ("#c07a0c", _DOTTED)}
 """The colour and dash pattern of the edges from these output ports."""
@@ -71,9 +65,8 @@ class NodeLook:
 
 @dataclass(frozen=True)
 class EdgeLook:
-    """How to draw an edge of a run: how full its channel is, from 0 to 1, and a text on it."""
+    """How to draw an edge of a run: with a text on it."""
 
-    fill: float = 0.0
     caption: str = ""
 
 
@@ -172,35 +165,15 @@ def _draw_edge(edge: EdgeShape, route: tuple[Point, ...], colour: str, dashes: s
     path = _curve((*route[:-1], (x - 6, y)))  # the line ends inside the arrowhead
     dash = f' stroke-dasharray="{dashes}" stroke-linecap="round"' if dashes else ""
     line_width = 2.6 if dashes == _DOTTED else 1.75
-    parts = [f"<g><title>{_escape(f'{edge.source} to {edge.target}')}</title>"]
-    if look.fill > 0:
-        parts.append(_draw_queue(route, look.fill))
-    parts.append(f'<path d="{path}" fill="none" stroke="{colour}" stroke-width="{line_width}"{dash}/>')
-    parts.append(f'<path d="M{_px(x)} {_px(y)}l-9 -4.5v9z" fill="{colour}"/>')
+    parts = [
+        f"<g><title>{_escape(f'{edge.source} to {edge.target}')}</title>",
+        f'<path d="{path}" fill="none" stroke="{colour}" stroke-width="{line_width}"{dash}/>',
+        f'<path d="M{_px(x)} {_px(y)}l-9 -4.5v9z" fill="{colour}"/>',
+    ]
     if look.caption:
         (left, above), (right, below) = route[-3:-1]  # the two ends of the last bend
         parts.append(_draw_label((left + right) / 2, (above + below) / 2, look.caption, _LABEL_COLOUR))
     return "".join(parts) + "</g>"
-
-
-def _draw_queue(route: tuple[Point, ...], fill: float) -> str:
-    """Draw the items that wait in a channel as a thick line, from the receiver back towards the sender."""
-    colour = _queue_colour(fill)
-    share = f"{min(fill, 1.0):.3g}"
-    path = _curve(tuple(reversed(route)))
-    # The path counts as 1 long, so one dash of the length `share` and a gap of 2 draw just that share of it.
-    return (
-        f'<path d="{path}" fill="none" stroke="{colour}" stroke-opacity="0.55" stroke-width="7" '
-        f'pathLength="1" stroke-dasharray="{share} 2"/>'
-    )
-
-
-def _queue_colour(fill: float) -> str:
-    if fill < 0.5:
-        return "#4f8fdd"  # blue
-    if fill < 0.9:
-        return "#d9860a"  # orange
-    return "#e0474c"  # red
 
 
 def _curve(route: tuple[Point, ...]) -> str:
@@ -252,12 +225,7 @@ def _outline(box: Box, role: str) -> str:
 
 
 def _tone_sign(box: Box, look: NodeLook) -> str:
-    """Draw the tone as a shape too: a bar after a blocked node, or a sign before the caption."""
-    if look.tone in ("blocked-low", "blocked-high"):
-        x = box.x + box.width + 3.5
-        height = box.height * (0.9 if look.tone == "blocked-high" else 0.5)
-        y = box.y + (box.height - height) / 2
-        return f'<rect x="{_px(x)}" y="{_px(y)}" width="4" height="{_px(height)}" rx="2" fill="#e0474c"/>'
+    """Draw the tone as a shape too: a sign before the caption."""
     if look.tone not in _SIGNS:
         return ""
     width = text_width(_shorten(look.caption, MAX_CAPTION), SMALL_SIZE)

@@ -102,7 +102,7 @@ def test_no_name_kind_or_caption_can_break_out_of_the_drawing(name, kind, captio
     other = f"{name}b"
     nodes = (NodeShape(name, kind, "source"), NodeShape(other, kind, "sink"))
     graph = GraphShape(name, nodes, (EdgeShape(f"{name}.x", f"{other}.in"),))
-    looks = {(f"{name}.x", f"{other}.in"): EdgeLook(0.5, caption)}
+    looks = {(f"{name}.x", f"{other}.in"): EdgeLook(caption)}
     document = draw_svg(graph, GraphLook({name: NodeLook("ok", caption)}, looks))
     tags = {element.tag.removeprefix(SVG) for element in ElementTree.fromstring(document).iter()}
     assert tags <= {"svg", "title", "g", "path", "text", "rect"}
@@ -138,30 +138,19 @@ def test_the_image_carries_the_drawing_and_its_description(flights):
 
 def test_states_give_nodes_a_tone_a_shape_and_a_caption(flights):
     looks = {
-        "departures": NodeLook("blocked-high", "blocked 83 %"),
-        "parse": NodeLook("busy-high", "busy 97 %"),
+        "departures": NodeLook("ok", "83 items"),
+        "parse": NodeLook("marked", "bottleneck"),
         "board": NodeLook("failed", "failed"),
     }
     document = draw_svg(flights, GraphLook(looks))
-    assert {"blocked 83 %", "busy 97 %", "failed"} <= set(texts(document))
-    assert document.count('width="4"') == 1  # the dam
+    assert {"83 items", "bottleneck", "failed"} <= set(texts(document))
     signs = [path for path in ElementTree.fromstring(document).iter(f"{SVG}path") if path.get("stroke") == "#fff"]
     assert len({path.get("d", "").split("m", 1)[1] for path in signs}) == 2
 
 
-def test_the_filling_of_an_edge_grows_from_its_receiver(flights):
-    document = draw_svg(flights, GraphLook(edges={("parse.out", "delays.in"): EdgeLook(0.75, "6144")}))
-    filling, line = strokes(document, "parse.out to delays.in")
-    assert filling["pathLength"] == "1"
-    assert filling["stroke-dasharray"].split()[0] == "0.75"
-    start, end = float(filling["d"][1:].split()[0]), float(line["d"][1:].split()[0])
-    assert start > end
-    assert "6144" in texts(document)
-
-
-def test_a_filling_is_never_more_than_the_edge(flights):
-    document = draw_svg(flights, GraphLook(edges={("parse.out", "delays.in"): EdgeLook(3.0)}))
-    assert strokes(document, "parse.out to delays.in")[0]["stroke-dasharray"].split()[0] == "1"
+def test_an_edge_shows_its_caption(flights):
+    document = draw_svg(flights, GraphLook(edges={("parse.out", "delays.in"): EdgeLook("by key")}))
+    assert "by key" in texts(document)
 
 
 def luminance(colour: str) -> float:

@@ -238,13 +238,10 @@ def edge_label(out: str, into: str) -> str:
 
 def ports_of(text: str) -> tuple[str, str] | None:
     """Return the two ports that a label names, or None if it has no `->`."""
-    text = unquoted(text)
-    index = 0
-    while index < len(text) and not text.startswith("->", index):
-        index += 2 if text[index] == "\\" else 1  # skip an escaped character
-    if index >= len(text):
+    match = re.fullmatch(r"((?:\\.|[^\\])*?)->(.*)", unquoted(text), re.DOTALL)  # the first `->` that is not escaped
+    if match is None:
         return None
-    out, into = (re.sub(r"\\(\\|->)", r"\1", part) for part in (text[:index], text[index + 2 :]))
+    out, into = (re.sub(r"\\(\\|->)", r"\1", part) for part in match.groups())
     return out, into
 
 

@@ -214,10 +214,7 @@ class _Interpreter:
     def _make_edge(self, link: Link, line: int) -> EdgeShape:
         """Return the edge of a link. Its ports come from the boxes of ports, or else from the label."""
         ports = ("out", "in") if link.label is None else ports_of(link.label)  # None if the label has no "->"
-        names_one_port = ports is None
-        if ports is None:
-            ports = (unquoted(link.label or ""), "in")
-        labelled_out, labelled_in = ports
+        labelled_out, labelled_in = ports or (unquoted(link.label or ""), "in")
         out = self._port_name(link.source, "out", default=labelled_out)
         into = self._port_name(link.target, "in", default=labelled_in)
         if out is None or into is None:
@@ -227,7 +224,7 @@ class _Interpreter:
         source = self._node_name(self._node_id(link.source))
         target = self._node_name(self._node_id(link.target))
         edge = EdgeShape(f"{source}.{out}", f"{target}.{into}")
-        if names_one_port:
+        if ports is None:  # the label names one port
             if "." in out:
                 raise GraphError(f"line {line}: the label {out!r} is not the name of a port; remove it")
             self._edges_with_one_port.add(edge)
