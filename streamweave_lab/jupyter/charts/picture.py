@@ -47,14 +47,13 @@ def picture(name: str, title: str, drawing: Drawing, colours: Sequence[str]) -> 
 
 
 def _svg(drawing: Drawing, colours: Sequence[str]) -> str:
-    series_numbers, x, y, width = drawing.marks
+    _, x, y, width = drawing.marks
     heights = np.append(y, 0) if width.any() else y  # bars begin at 0
     x_axis = Axis(float(np.nanmin(x - width / 2)), float(np.nanmax(x + width / 2)), _LEFT, _RIGHT, padding=0.02)
     y_axis = Axis(float(np.nanmin(heights)), float(np.nanmax(heights)), _BOTTOM, _TOP, padding=0.04)
     parts = list(_axes(drawing, x_axis, y_axis))
     for series, colour in enumerate(colours):
-        of_series = np.array([x, y, width])[:, series_numbers == series]
-        marks = of_series[:, np.argsort(of_series[0], kind="stable")].T.tolist()  # (x, y, width), from left to right
+        marks = drawing.marks_of(series).T.tolist()
         parts.append(_series_path(drawing.plan.kind if drawing.plan else "", marks, escape(colour), x_axis, y_axis))
     return "".join(parts)
 

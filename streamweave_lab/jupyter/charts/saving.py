@@ -47,9 +47,7 @@ def page_of(name: str, figure_json: dict[str, Any], drawing: Drawing, trouble: s
 
 def _columns(drawing: Drawing, series: int) -> dict[str, Any]:
     """Return the data source of one series. The hover tool shows the columns "label" for x and "text" for y."""
-    series_numbers, *coordinates = drawing.marks  # rows: series, x, y, width; a column for each point or bar
-    own = np.array(coordinates)[:, series_numbers == series]
-    x, y, width = own[:, np.argsort(own[0], kind="stable")]  # from left to right
+    x, y, width = drawing.marks_of(series)
     is_gap = np.pad(np.isnan(y), 1, constant_values=True)  # both ends count as gaps
     is_between_gaps = is_gap[:-2] & is_gap[2:]
     if drawing.plan is not None and drawing.plan.kind == "hist":

@@ -30,12 +30,10 @@ _LONGEST_NAME = 40
 
 
 @dataclass(frozen=True, eq=False)
-class Drawing:
-    """All that a chart shows at one time. Every text is ready to be shown."""
+class Texts:
+    """All of a drawing except its marks: what is drawn, the names of series and axes, and the note under it."""
 
     plan: Plan | None = None
-    marks: Floats = field(default_factory=lambda: np.empty((4, 0)))
-    """Four rows: the series, x, y and width of each point or bar."""
     series: tuple[str, ...] = ()
     labels: tuple[str, ...] = ()
     """What stands under the bars at x = 0, 1, and so on."""
@@ -48,8 +46,21 @@ class Drawing:
     """Whether points were left out, so that a zoom would show more."""
     note: str = ""
     """Sentences that say what is left out."""
+
+
+@dataclass(frozen=True, eq=False)
+class Drawing(Texts):
+    """All that a chart shows at one time. Every text is ready to be shown."""
+
+    marks: Floats = field(default_factory=lambda: np.empty((4, 0)))
+    """Four rows: the series, x, y and width of each point or bar."""
     problem: str = ""
     """Why the chart could not be drawn or updated."""
+
+    def marks_of(self, series: int) -> Floats:
+        """Return three rows: the x, y and width of each mark of one series, from left to right."""
+        own = self.marks[1:, self.marks[0] == series]
+        return own[:, np.argsort(own[0], kind="stable")]
 
 
 class DrawingMaker:

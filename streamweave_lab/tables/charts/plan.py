@@ -17,6 +17,7 @@ from typing import Any, Literal
 
 from streamweave_lab.graph.fields.fields import nearest_names
 from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import show
 from streamweave_lab.tables.cells import EventTime, Values, is_number
 from streamweave_lab.tables.charts.values import number_of, time_of
@@ -244,10 +245,11 @@ class _Sample:
 
     def rises(self, x: str, by: tuple[str, ...]) -> bool:
         """Return whether `x` never falls within a series."""
-        series: dict[str, list[float]] = {}
-        for row in self.rows:
-            if (number := number_of(row.get(x))) is not None:
-                series.setdefault(show([row.get(name) for name in by]), []).append(number)
+        series = grouped(
+            (show([row.get(name) for name in by]), number)
+            for row in self.rows
+            if (number := number_of(row.get(x))) is not None
+        )
         return all(before <= after for each in series.values() for before, after in pairwise(each))
 
     def offset(self, x: str) -> timedelta | None:

@@ -12,7 +12,7 @@ from typing import Annotated, Any
 
 from msgspec import Meta
 
-from streamweave_lab.tables.charts.plan import Plan
+from streamweave_lab.tables.charts.drawing import Texts
 
 MOST_ZOOMS = 16
 """The most zoomed ranges that one request may ask for."""
@@ -42,23 +42,6 @@ class Request:
     """How long the server may read before it answers."""
     anew: bool = False
     """Whether the server drops an unfinished pass, and begins a new one."""
-
-
-@dataclass(frozen=True)
-class Texts:
-    """All of a drawing except its marks: what is drawn, the names of series and axes, and the note under it."""
-
-    plan: Plan | None
-    series: tuple[str, ...]
-    labels: tuple[str, ...]
-    x_label: str
-    y_label: str
-    by_label: str
-    rows: int
-    """How many rows were read for it."""
-    thinned: bool
-    """Whether points were left out because there are too many."""
-    note: str
 
 
 @dataclass(frozen=True)

@@ -22,11 +22,11 @@ from msgspec import to_builtins
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.operators.values.tabular import Origin
 from streamweave_lab.tables.charts.changes import SentMarks
-from streamweave_lab.tables.charts.drawing import Drawing
+from streamweave_lab.tables.charts.drawing import Drawing, Texts
 from streamweave_lab.tables.charts.plan import MisfitError, PlotArguments, checked_arguments
 from streamweave_lab.tables.charts.reading import Reader, plan_for
 from streamweave_lab.tables.charts.thinning import Zoom
-from streamweave_lab.tables.remote.changes import Answer, Change, Request, Texts, Wanted
+from streamweave_lab.tables.remote.changes import Answer, Change, Request, Wanted
 
 
 def misfit(node: Any, origin: Origin, arguments: dict[str, Any]) -> str:
