@@ -10,7 +10,6 @@ to try a resume on copies of the nodes. A graph that ran on several workers has 
 from __future__ import annotations
 
 import sys
-from collections import Counter
 from collections.abc import Iterable
 from contextlib import closing
 from dataclasses import asdict, replace
@@ -28,6 +27,7 @@ from streamweave_lab.cli.options import IdOrName, config_options, json_option
 from streamweave_lab.cli.output import put_facts, put_json, put_table, say, settings, size, when
 from streamweave_lab.errors import StateError
 from streamweave_lab.showing import how_many
+from streamweave_lab.status.counters import sum_counts
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.resuming.shadow import Shadow
@@ -119,7 +119,7 @@ def show(path: str, number: int | None, name: str | None, as_json: bool) -> None
         }
     )
     rows = [
-        (node, size(len(state.data)), state.version, _or_dash(checkpoint.positions.get(node)))
+        (node, size(len(state.data)), state.version, checkpoint.positions.get(node, "-"))
         for node, state in checkpoint.nodes.items()
     ]
     put_table(("node", "state", "version", "position"), rows, right=("state", "version", "position"))
@@ -210,7 +210,7 @@ def rehearse(
     if as_json:
         put_json({"id": checkpoint.id, **asdict(report)})
     else:
-        rows = [(node, outcome, _or_dash(checkpoint.positions.get(node))) for node, outcome in report.outcomes.items()]
+        rows = [(node, outcome, checkpoint.positions.get(node, "-")) for node, outcome in report.outcomes.items()]
         if rows:
             put_table(("node", "outcome", "position"), rows, right=("position",))
         if report.shadow is not None:
@@ -245,9 +245,7 @@ def _to_rehearse(store: Store, path: str, graph: str, number: int | str | None) 
     state = find(store, graph, True if number is None else number)  # True: the newest
     if state is None:
         raise _no_checkpoint_error(store, path, graph)
-    positions = Counter[str]()
-    for part in state.parts.values():  # one checkpoint for each shard, or only one
-        positions.update(part.positions)
+    positions = sum_counts(part.positions for part in state.parts.values())  # a checkpoint for each shard, or only one
     newest = max(state.parts.values(), key=lambda part: part.id)
     return replace(newest, positions=positions), state.label
 
@@ -327,7 +325,3 @@ def _checkpoint_row(graph: str, info: Info) -> tuple[Any, ...]:
 
 def _integrity_text(problems: tuple[str, ...]) -> str:
     return "; ".join(problems) or "intact"
-
-
-def _or_dash(position: Any) -> Any:
-    return "-" if position is None else position

@@ -70,29 +70,26 @@ def show(
     notes = list[str]()  # about settings that only a file can set, or that something overrides
     if spec is None:
         document = asyncio.run(get_json(url, token_file, ca, "/config"))
-        values = settings(document["values"])  # pairs of a dotted name and a value
-        sources = document["sources"]
-        live = set(document.get("live", ()))
     else:
         from streamweave_lab.config.model import live_fields_of, overridden_in
         from streamweave_lab.config.sources import only_in_files
 
         _, loaded = _load(spec, file, config_class)
-        values = settings(loaded.public())  # with secrets masked
-        sources = loaded.provenance()  # where each value came from
         notes = [*only_in_files(type(loaded)), *overridden_in(loaded)]
-        live = set(live_fields_of(loaded))
         document = {
             "schema_version": loaded.schema_version,
             "sha256": loaded.fingerprint(),
-            "values": loaded.public(),
-            "sources": sources,
-            "live": sorted(live),
+            "values": loaded.public(),  # with secrets masked
+            "sources": loaded.provenance(),  # where each value came from
+            "live": sorted(set(live_fields_of(loaded))),
         }
     if as_json:
         put_json(document)
         return
-    rows = [(name, value, place_of(name, sources), "live" if name in live else "") for name, value in values]
+    rows = [
+        (name, value, place_of(name, document["sources"]), "live" if name in document.get("live", ()) else "")
+        for name, value in settings(document["values"])  # pairs of a dotted name and a value
+    ]
     if not rows:
         say("there are no settings, and nothing is tuned")
         return

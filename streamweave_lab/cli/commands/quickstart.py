@@ -92,10 +92,8 @@ def _open_in_lab(folder: Path, *, fresh: bool, browser: bool, port: int | None) 
             f"--fresh replaces it",
             err=True,
         )
-    try:
-        open_lab(copy.path, run=not copy.changed, browser=browser, port=port)
-    except SystemExit as ended:  # Jupyter's server has already printed why
-        sys.exit(ended.code)
+    # If Jupyter's server cannot start, it prints why and exits with a code of its own.
+    open_lab(copy.path, run=not copy.changed, browser=browser, port=port)
     return Exit.DRAINED  # 0, success
 
 

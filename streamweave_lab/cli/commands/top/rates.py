@@ -61,16 +61,16 @@ def _between(before: Status | None, now: Status) -> RatedStatus:
     earlier_nodes = {node.name: node for node in before.nodes} if before else {}
     earlier_blocked_seconds = {edge.name: edge.blocked_seconds for edge in before.edges} if before else {}
     nodes = {node.name: _rates(earlier_nodes.get(node.name), node, seconds) for node in now.nodes}
-    edges = {}
-    for edge in now.edges:
-        edges[edge.name] = _share(edge.blocked_seconds - earlier_blocked_seconds.get(edge.name, 0.0), seconds)
+    edges = {
+        edge.name: _share(edge.blocked_seconds - earlier_blocked_seconds.get(edge.name, 0.0), seconds)
+        for edge in now.edges
+    }
     return RatedStatus(now, nodes, edges)
 
 
 def _rates(before: NodeStatus | None, now: NodeStatus, seconds: float) -> NodeRates:
-    received, sent, busy, blocked = _totals(now)
-    if before is not None:
-        received, sent, busy, blocked = (new - old for new, old in zip(_totals(now), _totals(before), strict=True))
+    earlier = (0, 0, 0, 0) if before is None else _totals(before)
+    received, sent, busy, blocked = (new - old for new, old in zip(_totals(now), earlier, strict=True))
     return NodeRates(
         items_in=max(0.0, received / seconds),
         items_out=max(0.0, sent / seconds),

@@ -76,17 +76,19 @@ def frame(rated: RatedStatus, width: int, height: int = UNLIMITED, footer: Text 
     node_lines, edge_lines, event_lines = share_lines(room, len(status.nodes), len(status.edges), len(status.events))
 
     body: list[RenderableType] = [nodes_table(rated, width, node_lines)]
-    if lag_lines:
-        body += [Text(), lags_table(status, lag_lines)]
-    if shard_lines:
-        body += [Text(), shards_table(status, shard_lines)]
-    if edge_lines > 1:  # more than the heading
-        body += [Text(), edges_table(rated, width, edge_lines)]
-    if event_lines > 1:
-        body += [Text(), events_table(status.events, event_lines, whole=height == UNLIMITED)]
+    further_tables: list[tuple[Callable[[int], Table], int]] = [
+        (partial(lags_table, status), lag_lines),
+        (partial(shards_table, status), shard_lines),
+        (partial(edges_table, rated, width), edge_lines),
+        (partial(events_table, status.events, whole=height == UNLIMITED), event_lines),
+    ]
+    table_lines = node_lines
+    for draw, lines in further_tables:
+        if lines > 1:  # more than the heading
+            body += [Text(), draw(lines)]
+            table_lines += 1 + lines
+
     if footer is not None:
-        drawn = [lines for lines in (lag_lines, shard_lines, edge_lines, event_lines) if lines > 1]
-        table_lines = node_lines + sum(drawn) + len(drawn)  # a blank line is before each of these
         used_lines = len(head) + table_lines + len(foot)
         body += [Text()] * (height - used_lines)  # push the footer to the last line
     return Group(*head, *body, *foot)
