@@ -17,21 +17,16 @@ from streamweave_lab.engine.registry import active_runs, runs
 from streamweave_lab.engine.replacing.notebook_edits import watch_cells
 from streamweave_lab.errors import AbandonedError, IllegalMoveError
 from streamweave_lab.jupyter.lab.kernel import leave_pictures, listen
-from streamweave_lab.jupyter.magics import WeaveMagics, make_matcher
+from streamweave_lab.jupyter.magics import WeaveMagics, weave_matcher
 from streamweave_lab.status.losses import losses_text
-
-_MATCHER = "_streamweave_matcher"
-"""The attribute of the shell in which the tab completer is kept."""
 
 
 def load_ipython_extension(shell: Any) -> None:
     """Add the magic `%weave` with its tab completion, and end runs when the kernel shuts down. Safe to call twice."""
     shell.register_magics(WeaveMagics)
     watch_cells(shell)  # notice edited cells
-    if not hasattr(shell, _MATCHER):
-        matcher = make_matcher()
-        setattr(shell, _MATCHER, matcher)
-        shell.Completer.custom_matchers.append(matcher)
+    if weave_matcher not in shell.Completer.custom_matchers:
+        shell.Completer.custom_matchers.append(weave_matcher)
     if hasattr(shell, "kernel"):
         hook_shutdown(shell.kernel)
         listen()  # answer JupyterLab's side panel
@@ -40,9 +35,8 @@ def load_ipython_extension(shell: Any) -> None:
 def unload_ipython_extension(shell: Any) -> None:
     """Remove what `load_ipython_extension` has added. Runs continue."""
     shell.magics_manager.magics["line"].pop("weave", None)
-    if hasattr(shell, _MATCHER):
-        shell.Completer.custom_matchers.remove(getattr(shell, _MATCHER))
-        delattr(shell, _MATCHER)
+    if weave_matcher in shell.Completer.custom_matchers:
+        shell.Completer.custom_matchers.remove(weave_matcher)
     if hasattr(shell, "kernel"):
         unhook_shutdown(shell.kernel)
 

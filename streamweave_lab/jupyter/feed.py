@@ -296,7 +296,7 @@ class Feed:
         self._resumed_at = None
         self._is_over = False
         self._kept_at = -inf
-        self._shards.forget()
+        self._shards = ShardChanges()
 
     def _note_status(self, status: Status) -> None:
         """Note what `_note_run` does, and what only a whole Status tells: the slots and edits of its nodes."""

@@ -14,6 +14,8 @@ from math import inf
 from operator import itemgetter
 from typing import Any, NamedTuple
 
+from streamweave_lab.status.document import ROUTINE_EVENTS
+
 HISTORY_SECONDS = 600
 HISTORY_BYTES = 4_000_000
 """The frames of about 40 nodes fit. Of a larger graph, frames are left out evenly."""
@@ -21,8 +23,6 @@ _NEWEST_KEPT = 6
 """So many of the newest frames are never left out, because a page takes the present rates from them."""
 _MAX_EVENTS = 500
 """The limit for each of the two queues of events: the rare and the frequent."""
-_FREQUENT = frozenset({"checkpoint.committed", "node.item_refused", "node.item_skipped"})
-"""Events that may come every second. They are kept apart, so that they push out no others."""
 _FREQUENT_SECONDS = 10.0
 """Of each frequent event of a node, one in so many seconds is kept."""
 _MIN_GAP_SECONDS = 0.9
@@ -85,7 +85,7 @@ class History:
             self._add_event(now, event)
 
     def _add_event(self, now: float, event: Entry) -> None:
-        if event["event"] not in _FREQUENT:
+        if event["event"] not in ROUTINE_EVENTS:  # those are kept apart, so that they push out no others
             self._rare.append((now, event))
             return
         kind = event["event"], event["node"]

@@ -9,13 +9,13 @@ from __future__ import annotations
 import asyncio
 import re
 import shlex
-from collections.abc import Callable, Collection, Generator, Mapping, Sequence
+from collections.abc import Collection, Generator, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
 from difflib import get_close_matches
 from html import escape
 from math import inf, nan
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from IPython.core.completer import CompletionContext, SimpleCompletion, SimpleMatcherResult, context_matcher
 from IPython.core.error import UsageError
@@ -36,6 +36,7 @@ from streamweave_lab.status.document import NodeStatus, Status, shards_text
 from streamweave_lab.status.ending import ENDED, ended_text
 from streamweave_lab.status.explain import Explained
 from streamweave_lab.status.findings import USUAL_TIMEOUT, drain_warning, findings, marks
+from streamweave_lab.status.graph_lines import aligned_lines
 
 if TYPE_CHECKING:
     from streamweave_lab.http.client.remote_run import RemoteRun
@@ -247,19 +248,12 @@ def _next_words(done: list[str], runs: Collection[str]) -> list[str]:
     return names + (["--timeout"] if verb in _VERBS_WITH_TIMEOUT and "--timeout" not in rest else [])
 
 
-Matcher = Callable[[CompletionContext], SimpleMatcherResult]
-
-
-def make_matcher() -> Matcher:
-    """Return a matcher for IPython's completer that completes `%weave` lines."""
-
-    @context_matcher(identifier="streamweave_lab.weave")  # type: ignore[untyped-decorator]  # IPython's has no types
-    def weave_matcher(context: CompletionContext) -> SimpleMatcherResult:
-        partial_word, words = complete(context.text_until_cursor, _known_runs())
-        completions = [SimpleCompletion(word, type="weave") for word in words]
-        return SimpleMatcherResult(completions=completions, matched_fragment=partial_word, suppress=bool(words))
-
-    return cast("Matcher", weave_matcher)
+@context_matcher(identifier="streamweave_lab.weave")  # type: ignore[untyped-decorator]  # IPython's has no types
+def weave_matcher(context: CompletionContext) -> SimpleMatcherResult:
+    """Complete a `%weave` line, as a matcher of IPython's completer."""
+    partial_word, words = complete(context.text_until_cursor, _known_runs())
+    completions = [SimpleCompletion(word, type="weave") for word in words]
+    return SimpleMatcherResult(completions=completions, matched_fragment=partial_word, suppress=bool(words))
 
 
 # --- What a cell shows ---
@@ -311,11 +305,7 @@ class Table:
         if not self.rows:
             return printable(self.sentence)
         lines = [self.headings, *([printable_line(cell) for cell in row] for row in self.rows)]
-        widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-        padded_lines = (
-            "  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in lines
-        )
-        return "\n".join([printable(self.sentence), *padded_lines])
+        return "\n".join([printable(self.sentence), *aligned_lines(lines)])
 
     def _repr_html_(self) -> str:
         head = "".join(f"<th>{escape(cell)}</th>" for cell in self.headings)

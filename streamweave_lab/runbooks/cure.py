@@ -20,7 +20,7 @@ from streamweave_lab.runbooks.incident import Change, Incident
 from streamweave_lab.runbooks.waiting import WAIT_SECONDS
 from streamweave_lab.showing import printable
 from streamweave_lab.status.advice import Advice, Effect, Trial, advice_in
-from streamweave_lab.status.advice.offer import Cause, command_line
+from streamweave_lab.status.advice.offer import Cause, command_line, is_in_force
 from streamweave_lab.status.document import Status
 
 _OFFER_SECONDS = 75.0
@@ -92,7 +92,7 @@ class Cure:
         status = await self._incident.status()
         if status is None or _version(status) != self._version_before + 1:
             return False
-        return all(values.items() <= status.tunable.get(node, {}).items() for node, values in advice.tuning.items())
+        return is_in_force(advice, status)
 
 
 def _offers(status: Status, cause: Cause) -> list[Advice]:

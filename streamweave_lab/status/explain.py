@@ -30,7 +30,7 @@ from streamweave_lab.status.diagnosis.conditions import conditions_of
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import NodeStatus, PauseStatus, Status, slow_barrier
 from streamweave_lab.status.ending import error_of
-from streamweave_lab.status.lag import lag_order
+from streamweave_lab.status.lag import backlog_text, lag_order
 from streamweave_lab.status.lateness.advice import all_lateness
 from streamweave_lab.status.losses import total_of, with_advice
 from streamweave_lab.status.shards.problems import hot_shard_explanations
@@ -321,21 +321,19 @@ def _pause_cost_of(pause: PauseStatus, node: NodeStatus) -> Iterator[Explanation
         "grown": backlog_growth,
         "seconds": pause.seconds,
     }
-    backlog_text = None
-    if node.backlog is not None:
-        backlog_text = f"{node.backlog:,} {'item waits' if node.backlog == 1 else 'items wait'}"
+    backlog = backlog_text(node.backlog, seconds=None)
     if backlog_growth:
-        text = f"{name} falls behind: {backlog_text} outside, {backlog_growth:,} more than when the pause began"
+        text = f"{name} falls behind: {backlog}, {backlog_growth:,} more than when the pause began"
         yield Explanation("pause", text, {"cause": "falling behind"} | facts)
     elif name in pause.held:
         yield Explanation("pause", f"{name} holds items that it cannot send", {"cause": "held source"} | facts)
     elif node.state == "blocked":
         text = f"{name} has items but no room for them: it was blocked before the pause"
         if node.backlog:
-            text += f"; {backlog_text} outside"
+            text += f"; {backlog}"
         yield Explanation("pause", text, {"cause": "blocked source"} | facts)
     elif node.backlog:
-        text = f"{name} is not polled: {backlog_text} outside, no more than when the pause began"
+        text = f"{name} is not polled: {backlog}, no more than when the pause began"
         yield Explanation("pause", text, {"cause": "not asked"} | facts)
     elif node.backlog is None and node.state != "ended":
         text = f"{name} is not polled, and does not say how many items wait outside"

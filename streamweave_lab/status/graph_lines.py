@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from streamweave_lab.status.counters import DECLARED, OF_ALL_NODES, NodeCounter
@@ -15,8 +16,9 @@ _SHOWN_COUNTERS = [each for each in (*OF_ALL_NODES, NodeCounter("held", "{count}
 
 def graph_lines(status: Status) -> list[str]:
     """Return a line for each node, and one for each edge on which items wait or were dropped."""
-    edges = [f"  {_edge_line(edge)}" for edge in status.edges if edge.queued or edge.dropped]
-    return [*_aligned_lines([_node_cells(node) for node in status.nodes]), *edges]
+    nodes = aligned_lines([_node_cells(node) for node in status.nodes])
+    edges = [_edge_line(edge) for edge in status.edges if edge.queued or edge.dropped]
+    return [f"  {line}" for line in (*nodes, *edges)]
 
 
 def _node_cells(node: NodeStatus) -> list[str]:
@@ -44,8 +46,7 @@ def _edge_line(edge: EdgeStatus) -> str:
     return f"{edge.name}: {edge.queued:,} of {edge.capacity:,} queued{dropped}"
 
 
-def _aligned_lines(rows: list[list[str]]) -> list[str]:
+def aligned_lines(rows: Sequence[Sequence[str]]) -> list[str]:
+    """Return a line for each row, in which each cell is as wide as the widest of its column."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return [
-        "  " + "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows
-    ]
+    return ["  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows]

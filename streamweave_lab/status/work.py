@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
+from streamweave_lab.grouping import grouped
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
 
@@ -115,11 +116,9 @@ def stages_in(status: Status) -> Iterator[Stage]:
     """Yield the steps and sinks of a Status."""
     # Take the count of the sender's port: unlike the edge's, it includes items that still wait for room in the edge.
     sent_by_port = {f"{node.name}.{port}": items for node in status.nodes for port, items in node.items_out.items()}
-    edges_by_receiver: dict[str, list[tuple[str, int, int]]] = {}
-    for edge in status.edges:
-        edges_by_receiver.setdefault(edge.receiver, []).append(
-            (edge.sender, sent_by_port.get(edge.source, edge.sent), edge.received)
-        )
+    edges_by_receiver = grouped(
+        (edge.receiver, (edge.sender, sent_by_port.get(edge.source, edge.sent), edge.received)) for edge in status.edges
+    )
     longest_work: dict[str, float] = {}  # by node: the most seconds that it or a step before it has worked
     for node in status.nodes:
         if (incoming := edges_by_receiver.get(node.name)) is None:  # a source

@@ -67,11 +67,8 @@ def _write_pictures(models: Iterable[str]) -> None:
     """Write the picture of each of these widgets that still exists."""
     for model in models:
         widget = _WIDGETS.get(model)
-        if widget is None:
+        if widget is None or (listener := listen()) is None:  # only a kernel that listens has widgets here
             continue
-        listener = listen()
-        if listener is None:
-            return
         try:
             picture = _DRAW[widget](widget)
         except Exception as error:

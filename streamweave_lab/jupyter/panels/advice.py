@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.jupyter.panels.advice_board import Board, Row
 from streamweave_lab.jupyter.panels.changing import LONGEST_REASON, PageChanges
+from streamweave_lab.status.advice.offer import is_in_force
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -160,7 +161,7 @@ async def _version_made(run: Run, row: Row, tuning: asyncio.Future[Reloaded], be
     expected = (before.config.version if before.config else 1) + 1
     while not (await asyncio.wait([tuning], timeout=_IN_FORCE_SECONDS))[0]:
         status = run.status()
-        if status.config is not None and status.config.version == expected and row.has_values_of(status):
+        if status.config is not None and status.config.version == expected and is_in_force(row.advice, status):
             return expected
     report = tuning.result()
     if not report.verified:

@@ -66,10 +66,6 @@ class Row:
     """Whether `verify` has rolled the change back."""
     is_dismissed: bool = False
 
-    def has_values_of(self, status: Status) -> bool:
-        """Return whether a Status shows the advised values."""
-        return _values_in(status, self.advice.tuning) == self.advice.tuning
-
     @property
     def is_in_force(self) -> bool:
         """Whether the run still has the values that the row gave it."""

@@ -89,9 +89,8 @@ class DrawerService:
         """Passes questions to the run, wherever that is, and returns futures. None if the run cannot be asked."""
         self._views: dict[str, _View] = {}
         """The open drawers, by the name that each has given itself."""
-        # These three answer for the run when it has ended.
-        self._last_refusals: dict[str, tuple[RefusalStatus, ...]] = {}
-        self._last_splits: dict[str, SplitsStatus] = {}
+        # These two also answer for the run when it has ended.
+        self._status = run.status
         self._settings: dict[str, NodeSettings] = {}
 
     def handle(self, message: dict[str, Any]) -> None:
@@ -124,8 +123,7 @@ class DrawerService:
         if self._run is None:
             return
         status = self._run.status()
-        self._last_splits = splits_of(status)
-        self._last_refusals = {node.name: node.refusals for node in status.nodes}
+        self._status = lambda: status
         if self._insight is not None and hasattr(self._run, "graph"):
             for node in status.nodes:
                 with suppress(Exception):  # the drawer then says that they are not known
@@ -198,17 +196,13 @@ class DrawerService:
         return changes
 
     def _refusals(self, node: str) -> tuple[RefusalStatus, ...]:
-        if self._run is None:
-            return self._last_refusals.get(node, ())
         if isinstance(self._run, LocalRun):  # a whole Status would take too long
             runner = self._run.execution.core.by_name.get(node)
             return () if runner is None else self._run.execution.events.examples.status(node, runner.error_kinds)
-        return next((each.refusals for each in self._run.status().nodes if each.name == node), ())
+        return next((each.refusals for each in self._status().nodes if each.name == node), ())
 
     def _splits(self) -> dict[str, SplitsStatus]:
-        if self._run is None:
-            return self._last_splits
-        return read_splits(self._run.execution) if isinstance(self._run, LocalRun) else splits_of(self._run.status())
+        return read_splits(self._run.execution) if isinstance(self._run, LocalRun) else splits_of(self._status())
 
     def _with_format(self, node: str, settings: NodeSettings) -> NodeSettings:
         """Add the file format that a source has detected, such as its delimiter, to its arguments."""

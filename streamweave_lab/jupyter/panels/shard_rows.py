@@ -73,10 +73,6 @@ class ShardChanges:
         self._sent = rows
         return {"shards": found} if found else {}
 
-    def forget(self) -> None:
-        """Send everything next time."""
-        self._sent = {}
-
 
 def without_clock_fields(rows: dict[str, Row]) -> dict[str, Row]:
     """Return the part of each row that changes only when something happens."""

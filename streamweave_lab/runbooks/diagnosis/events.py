@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from streamweave_lab.grouping import grouped
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import CHANGES, Cause
 from streamweave_lab.runbooks.diagnosis.findings import Finding
@@ -66,11 +67,8 @@ _FAILED_RELOAD_EVENTS = ("config.rejected", "config.not_applied", "config.rolled
 def event_findings(observed: Observations) -> Iterator[Finding]:
     """Yield a finding for each cause and node that events tell of, in any run."""
     for run in observed.runs:
-        events_by_cause_and_node: dict[tuple[Cause, str | None], list[EventStatus]] = {}
-        for event in run.last.events:
-            if (cause := _cause_of(event)) is not None:
-                events_by_cause_and_node.setdefault((cause, event.node), []).append(event)
-        for (cause, node), events in events_by_cause_and_node.items():
+        keyed_events = (((cause, event.node), event) for event in run.last.events if (cause := _cause_of(event)))
+        for (cause, node), events in grouped(keyed_events).items():
             yield _finding(observed, run, cause, node, events)
     if observed.live_run is not None:
         yield from _refused_reload(observed.live_run.last)

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from math import inf
 from typing import NamedTuple
 
+from streamweave_lab.grouping import grouped
 from streamweave_lab.runbooks import shards
 from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.showing import duration
@@ -64,10 +65,9 @@ def symptoms_of(status: Status) -> Iterator[Symptom]:
     """Yield what is wrong at the instant of a Status. A run that has ended has no symptoms."""
     if status.state in ENDED:
         return
-    parts_by_cause: dict[Cause, list[BrokenPart]] = {}
-    for part in broken_parts(status):
-        cause = Cause.BROKEN_LINK if part.is_alive else _CAUSE_BY_LOST_ROLE[part.role]
-        parts_by_cause.setdefault(cause, []).append(part)
+    parts_by_cause = grouped(
+        (Cause.BROKEN_LINK if part.is_alive else _CAUSE_BY_LOST_ROLE[part.role], part) for part in broken_parts(status)
+    )
     links = parts_by_cause.get(Cause.BROKEN_LINK, [])
     symptoms = {(each.cause, each.node): each for each in _run_symptoms(status) if not _is_effect(each, links)}
     for cause, parts in parts_by_cause.items():

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from streamweave_lab.status.advice.effect import Finding, Verdict, frontier_of
 from streamweave_lab.status.advice.offer import Advice, offer
 from streamweave_lab.status.diagnosis.standstill import LOSING
-from streamweave_lab.status.document import NodeStatus, Status
+from streamweave_lab.status.document import NodeStatus, Status, item_count
 from streamweave_lab.status.lateness.advice import lateness_in
 from streamweave_lab.status.lateness.answer import Lateness, duration_text, number_text
 from streamweave_lab.status.lateness.figures import FEW, LateFigures
@@ -125,10 +125,10 @@ class LateShare:
 
     def _expected(self, first: NodeStatus, last: NodeStatus) -> float:
         """Return how many items would have come late at the share before the change."""
-        return (_items(last) - _items(first)) * (self.before or FEW)
+        return (item_count(last) - item_count(first)) * (self.before or FEW)
 
     def _judge(self, first: NodeStatus, last: NodeStatus) -> Finding:
-        items, late, before = _items(last) - _items(first), _missed(last) - _missed(first), self.before or 0.0
+        items, late, before = item_count(last) - item_count(first), _missed(last) - _missed(first), self.before or 0.0
         after = late / items
         figures = f"{late:,} of {items:,} items came too late for {self._name}, and {self.text_of(before)} did before"
         if after <= max(_CURED * before, FEW / 2):
@@ -137,10 +137,6 @@ class LateShare:
             return Finding("better", f"{figures}; some come later than any had before", after)
         verdict: Verdict = "worse" if after > before / _BETTER else "did not help"
         return Finding(verdict, f"{figures}; they come later and later, so look at their producer", after)
-
-
-def _items(node: NodeStatus) -> int:
-    return sum(node.items_in.values())
 
 
 def _missed(node: NodeStatus) -> int:

@@ -92,6 +92,11 @@ def offer(
     )
 
 
+def is_in_force(advice: Advice, status: Status) -> bool:
+    """Return whether a Status shows the advised values."""
+    return all(values.items() <= status.tunable.get(node, {}).items() for node, values in advice.tuning.items())
+
+
 def command_line(advice: Advice, *options: str) -> str:
     """Return the shell command that makes the change of an Advice, with further `options` such as --why."""
     words = []

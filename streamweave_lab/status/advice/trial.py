@@ -12,7 +12,7 @@ from typing import Any
 
 from streamweave_lab.status.advice.effect import Effect, Finding, Measurement
 from streamweave_lab.status.advice.late import LateShare
-from streamweave_lab.status.advice.offer import Advice, Cause
+from streamweave_lab.status.advice.offer import Advice, Cause, is_in_force
 from streamweave_lab.status.advice.silent import Standing
 from streamweave_lab.status.advice.slots import Throughput
 from streamweave_lab.status.document import Status
@@ -61,12 +61,14 @@ class Trial:
         if status.state in ("draining", "suspending", "stopped", "failed"):
             self._last = status
             return self._conclusion("the run has failed" if status.state == "failed" else "the run came to its end")
-        if self._settings is None and self._is_in_force(status):
+        if self._settings is None and is_in_force(self.advice, status):
             self._settings = _settings_in(status)
         if self._settings is None:
             return Finding("measuring", "the change is on its way")
         if self._settings != _settings_in(status):
-            return self._conclusion("another change came" if self._is_in_force(status) else "the change was undone")
+            return self._conclusion(
+                "another change came" if is_in_force(self.advice, status) else "the change was undone"
+            )
         if status.state != "running" or status.stale_seconds is not None:
             self._measurement.interrupt()
             return Finding("measuring", "the run is paused" if status.state == "paused" else "the run does not answer")
@@ -74,10 +76,6 @@ class Trial:
             self._measurement.interrupt()
         self._last = status
         return self._measurement.observe(status)
-
-    def _is_in_force(self, status: Status) -> bool:
-        tuning = self.advice.tuning
-        return all(arguments.items() <= status.tunable.get(node, {}).items() for node, arguments in tuning.items())
 
     def _conclusion(self, why: str) -> Finding:
         return self._measurement.conclude(self._last) or Finding(
