@@ -13,6 +13,7 @@ import math
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 from types import TracebackType
 from typing import Any, Self
 from weakref import WeakSet
@@ -23,7 +24,6 @@ from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.extras import needing
 from streamweave_lab.ops.identity import instance_id
 from streamweave_lab.ops.metrics.series_limit import FOLDED, Series, measured, port_limit, report_folded
-from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.lag import MAX_SPLIT_LAGS
 from streamweave_lab.status.metrics import FAMILIES, Family
@@ -102,6 +102,8 @@ class Export:
         self.problem: str | None = None
         self._last_note = ""
         """The collector's last remark on a successful push, so that it is not reported twice."""
+        self._series_by_metric: dict[str, Series] = {}
+        """The numbers of the present push."""
         self._close_lock = threading.Lock()
         self._closed = False
         self._provider: MeterProvider | None = None
@@ -169,15 +171,25 @@ class Export:
         )
         provider = MeterProvider([reader], _resource(self.run.name), shutdown_on_exit=False)
         meter = provider.get_meter("streamweave_lab")
-        callbacks = _Callbacks(self.run.status, limit)
         for family in (*FAMILIES, FOLDED):  # FOLDED counts the nodes that were combined because of `limit`
             create_instrument: Callable[..., Any] = meter.create_observable_gauge
             if family.kind == "counter":
                 create_instrument = meter.create_observable_counter
             create_instrument(
-                family.instrument, [callbacks.for_metric(family)], unit=family.unit, description=family.what
+                family.instrument, [partial(self._observe, family, limit)], unit=family.unit, description=family.what
             )
         return provider
+
+    def _observe(self, family: Family, limit: int, _: CallbackOptions) -> Iterable[Observation]:
+        """Yield the numbers of one metric to the SDK. All numbers of one push come from the same Status.
+
+        The SDK asks for the metrics in the order of their creation. So the first reads the Status, and others reuse it.
+        """
+        if family is FAMILIES[0]:
+            self._series_by_metric = {each.name: series for each, series in measured(self.run.status(), limit)}
+        for labels, number in self._series_by_metric.get(family.name, {}).items():
+            if math.isfinite(number):
+                yield Observation(number, dict(zip(family.labels, labels, strict=True)))
 
     def _on_push_result(self, result: Pushed) -> None:
         """Count a push. Add an event to the run (`_tell`) when pushes begin to fail, recover, or lose numbers."""
@@ -197,30 +209,6 @@ class Export:
         if not was_failing or is_first_rejection:
             event = "export.rejected" if result.rejected else "export.failed"
             self.run._tell(event, result.problem, "warning")
-
-
-class _Callbacks:
-    """Makes the callbacks of all metrics, so that all numbers of one push come from the same Status.
-
-    The SDK calls them in the order of their creation. So the first one reads the Status, and the others reuse it.
-    """
-
-    def __init__(self, status: Callable[[], Status], limit: int) -> None:
-        self._status = status
-        self._limit = limit
-        self._series_by_metric: dict[str, Series] = {}
-
-    def for_metric(self, family: Family) -> Callable[[CallbackOptions], Iterable[Observation]]:
-        """Return the function that the library calls for the numbers of `family`."""
-
-        def observe(_: CallbackOptions) -> Iterable[Observation]:
-            if family is FAMILIES[0]:
-                self._series_by_metric = {each.name: series for each, series in measured(self._status(), self._limit)}
-            for labels, number in self._series_by_metric.get(family.name, {}).items():
-                if math.isfinite(number):
-                    yield Observation(number, dict(zip(family.labels, labels, strict=True)))
-
-        return observe
 
 
 _open_exports: WeakSet[Export] = WeakSet()

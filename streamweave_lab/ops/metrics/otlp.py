@@ -11,15 +11,16 @@ from __future__ import annotations
 import json
 import logging
 import os
-import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass
 from importlib.metadata import entry_points
 from typing import Any
 from urllib.parse import urlsplit, urlunsplit
 
 import requests
+from google.protobuf.json_format import ParseDict, ParseError  # type: ignore[import-untyped]  # it has no type hints
 from google.protobuf.message import DecodeError  # type: ignore[import-untyped]  # it has no type hints
 from google.rpc.status_pb2 import Status  # type: ignore[import-untyped]  # it has no type hints
 from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExporter
@@ -193,19 +194,19 @@ def _count_data_points(data: MetricsData) -> int:
     return sum(len(metric.data.data_points) for scope in scopes for metric in scope.metrics)
 
 
+_MESSAGES: ContextVar[list[str] | None] = ContextVar("messages", default=None)
+"""What the library has logged in this thread's present attempt; None outside an attempt."""
+
+
 class _LogHandler(logging.Handler):
     """Collects what the library logs during an attempt, on the thread of that attempt.
 
     Its presence also keeps Python from printing the library's warnings in a program without logging.
     """
 
-    def __init__(self) -> None:
-        super().__init__()
-        self.per_thread = threading.local()
-
     def emit(self, record: logging.LogRecord) -> None:
         """Add the message. If the library will try again, add only the reason."""
-        messages: list[str] | None = getattr(self.per_thread, "messages", None)
+        messages = _MESSAGES.get()
         if messages is not None:
             will_retry = str(record.msg).startswith("Transient error")
             if will_retry and isinstance(record.args, tuple) and record.args:
@@ -214,19 +215,18 @@ class _LogHandler(logging.Handler):
                 messages.append(record.getMessage())
 
 
-_HANDLER = _LogHandler()
-logging.getLogger("opentelemetry").addHandler(_HANDLER)
+logging.getLogger("opentelemetry").addHandler(_LogHandler())
 
 
 @contextmanager
 def _captured_log_messages() -> Iterator[list[str]]:
     """Collect what the library logs on this thread inside the block, in the list that is yielded."""
     messages: list[str] = []
-    _HANDLER.per_thread.messages = messages
+    _MESSAGES.set(messages)
     try:
         yield messages
     finally:
-        _HANDLER.per_thread.messages = None
+        _MESSAGES.set(None)
 
 
 # --- The answers of a collector: with status 200 it may still have refused something (OTLP specification) ---
@@ -277,20 +277,14 @@ def read_answer(status: int, headers: Mapping[str, str], body: bytes) -> Answer:
 
 def _decode_success(body: bytes) -> ExportMetricsServiceResponse | None:
     """Decode a body as Protobuf, or as JSON, which some collectors always send. Return None if it is neither."""
+    response = ExportMetricsServiceResponse()
     try:
         if body.lstrip().startswith(b"{"):
-            return _from_json(json.loads(body))
-        response: ExportMetricsServiceResponse = ExportMetricsServiceResponse.FromString(body)
-        return response
-    except (DecodeError, ValueError, TypeError, AttributeError):
+            ParseDict(json.loads(body), response, ignore_unknown_fields=True)
+        else:
+            response.ParseFromString(body)
+    except (DecodeError, ParseError, ValueError, TypeError):
         return None
-
-
-def _from_json(answer: dict[str, Any]) -> ExportMetricsServiceResponse:
-    partial = answer.get("partialSuccess") or {}
-    response = ExportMetricsServiceResponse()
-    response.partial_success.rejected_data_points = int(partial.get("rejectedDataPoints") or 0)
-    response.partial_success.error_message = str(partial.get("errorMessage") or "")
     return response
 
 

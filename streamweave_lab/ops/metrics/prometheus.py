@@ -27,7 +27,7 @@ def registry(status: Callable[[], Status], limit: int | None = None) -> Collecto
 
     Raises: ConfigError if that variable is not a positive number.
     """
-    run_registry = CollectorRegistry()
+    run_registry = CollectorRegistry(auto_describe=False)  # which metrics a run has is known only at a scrape
     run_registry.register(_RunCollector(status, port_limit() if limit is None else limit))
     return run_registry
 
@@ -46,10 +46,6 @@ class _RunCollector(Collector):
     def __init__(self, status: Callable[[], Status], limit: int) -> None:
         self._read_status = status
         self._port_limit = limit
-
-    def describe(self) -> list[Metric]:
-        """Return nothing: which metrics a run has is known only at a scrape."""
-        return []
 
     def collect(self) -> Iterator[Metric]:
         """Yield every metric that has a number now, with a sample for each of its series."""
