@@ -12,7 +12,6 @@ from __future__ import annotations
 import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from functools import partial
 from threading import RLock
 from typing import Any, NamedTuple
 
@@ -66,6 +65,16 @@ class Observing:
         self._is_being_blamed = False
         """True while `blame` runs, which adds an event."""
 
+    def subscribe(self, observers: list[Observing]) -> Callable[[], None]:
+        """Join a list of observers. Return a function that leaves it, and is safe to call twice."""
+        observers.append(self)
+
+        def unsubscribe() -> None:
+            with suppress(ValueError):
+                observers.remove(self)
+
+        return unsubscribe
+
     def call(self, *args: Any) -> None:
         """Call the function, but not with the event about its own failure. Errors that it raises are caught."""
         if self._is_being_blamed:
@@ -89,14 +98,7 @@ def observe_all(observer: Observer) -> Callable[[], None]:
     `at` is the real wall time in seconds. It differs from the event's time if the run's time is virtual. Return a
     function that ends this. An error in the observer does not affect the run; a warning reports it once.
     """
-    observing = Observing(observer)
-    _PROCESS_OBSERVERS.append(observing)
-    return partial(_unsubscribe, _PROCESS_OBSERVERS, observing)
-
-
-def _unsubscribe(observers: list[Observing], observing: Observing) -> None:
-    if observing in observers:
-        observers.remove(observing)
+    return Observing(observer).subscribe(_PROCESS_OBSERVERS)
 
 
 def is_process_observed() -> bool:
@@ -159,9 +161,7 @@ class Events:
 
     def observe(self, observer: Callable[[EventStatus], None]) -> Callable[[], None]:
         """Call `observer` with each event. Return a function that ends this."""
-        observing = Observing(observer, self.blame)
-        self._observers.append(observing)
-        return partial(_unsubscribe, self._observers, observing)
+        return Observing(observer, self.blame).subscribe(self._observers)
 
     def blame(self, what: str, error: BaseException) -> None:
         """Report, as an event and a warning, that an observer or callback of the user's has raised an error."""
@@ -216,13 +216,11 @@ class Events:
         actor = ACTING.get()
         if self.replaced_by and event in _END_EVENTS:
             message = f"{self.replaced_by}; {message}"
-        if self._secrets.any:
-            message = self._secrets.hide(message)
         entry = EventStatus(
             at=self._clock.wall(),
             event=event,
             level=level,
-            message=message,
+            message=self._secrets.hide(message),
             cause=cause,
             node=node,
             port=port,

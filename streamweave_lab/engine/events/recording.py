@@ -191,7 +191,7 @@ class Recording:
             return None
         earlier: list[RecordedRun] = []
         with suppress(Exception):  # this run is worth showing even without the earlier ones
-            storage = None if self.store is None else record_storage_of(self.store)
+            storage = record_storage_of(self.store)
             if storage is not None:
                 with closing(storage):
                     stored_runs = read_from_storage(storage, run.name).runs

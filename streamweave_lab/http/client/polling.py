@@ -108,14 +108,7 @@ class StatusPoller:
 
     def observe(self, observer: Callable[[EventStatus], None]) -> Callable[[], None]:
         """Call `observer` on the background loop with each new event. Return a function that ends this."""
-        observing = Observing(observer)
-        self._observers.append(observing)
-
-        def unsubscribe() -> None:
-            with suppress(ValueError):
-                self._observers.remove(observing)
-
-        return unsubscribe
+        return Observing(observer).subscribe(self._observers)
 
     def on_end(self, callback: Callable[[], object]) -> None:
         """Call `callback` on the background loop when the run has ended, or soon if it has ended already."""

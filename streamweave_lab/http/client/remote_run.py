@@ -17,7 +17,7 @@ import os
 import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from concurrent.futures import Future
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from math import isfinite
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
@@ -385,21 +385,16 @@ async def _find_next_run(http: RunClient, ended: weakref.ref[RemoteRun], last: S
     """
     http = http.clone()  # the ended run closes its own client
     deadline = SYSTEM_CLOCK.now() + _NEXT_RUN_WAIT_SECONDS
-    next_run = None
-    try:
-        while SYSTEM_CLOCK.now() < deadline:
-            if _is_detached(ended()):
-                break
+    async with AsyncExitStack() as clean_up:
+        clean_up.push_async_callback(http.close)
+        while SYSTEM_CLOCK.now() < deadline and not _is_detached(ended()):
             with suppress(RemoteError, RefusedRequest):
                 status = await http.status(before=last)
                 if status.graph == last.graph and status.started_at not in (None, last.started_at):
-                    next_run = RemoteRun(http, status, asyncio.get_running_loop())
-                    break
+                    clean_up.pop_all()  # the next run keeps the client
+                    return RemoteRun(http, status, asyncio.get_running_loop())
             await asyncio.sleep(_NEXT_RUN_POLL_SECONDS)
-    finally:
-        if next_run is None:
-            await http.close()
-    return next_run
+    return None
 
 
 def _is_detached(run: RemoteRun | None) -> bool:

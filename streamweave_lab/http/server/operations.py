@@ -14,7 +14,7 @@ import secrets
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Protocol
 
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -59,6 +59,10 @@ class Operation:
     """Set when the operation has ended, or when the server closes and nobody may wait any longer."""
     ended_at: float | None = None
     problem: Problem | None = None
+    key: str | None = None
+    """The idempotency key of its request, if that had one."""
+    arguments: Arguments | None = field(default=None, repr=False)
+    """Kept only with a key, to compare a repeated request. They may have secrets."""
 
     @property
     def state(self) -> str:
@@ -102,14 +106,6 @@ class Operation:
         }
 
 
-class _KeyedRequest(NamedTuple):
-    """The request that first used an idempotency key."""
-
-    verb: Verb
-    arguments: Arguments
-    operation_id: str
-
-
 class Operations:
     """The operations of one server. Call every method on the server's loop."""
 
@@ -119,7 +115,6 @@ class Operations:
         """The limit for running operations of each verb."""
         self.by_id: dict[str, Operation] = {}
         """Oldest first."""
-        self._by_key: dict[str, _KeyedRequest] = {}
 
     def find(self, operation_id: str) -> Operation:
         """Return the operation with this id. Raises: Problem 404."""
@@ -134,14 +129,12 @@ class Operations:
 
         `why` is the reason that the client gave. Raises: Problem, the exception that becomes an HTTP error answer.
         """
-        if key is not None and key in self._by_key:
-            first = self._by_key[key]
+        first = next((each for each in self.by_id.values() if each.key == key), None)
+        if key is not None and first is not None:
             if (first.verb, first.arguments) != (verb, arguments):
-                detail = (
-                    f"this Idempotency-Key was used for another request (operation {first.operation_id}); use a new one"
-                )
+                detail = f"this Idempotency-Key was used for another request (operation {first.id}); use a new one"
                 raise Problem(422, "key-used", detail)
-            return self.by_id[first.operation_id]
+            return first
         self.end_stranded()
         # Each verb has its own limit, so that many waiting taps or reloads never prevent a drain.
         running = [each for each in self.by_id.values() if each.verb == verb and not each.has_ended]
@@ -152,7 +145,8 @@ class Operations:
             raise Problem(429, "too-many-operations", detail, headers={"Retry-After": "5"})
         operation = self._start(verb, arguments, why, request_id)
         if key is not None:
-            self._by_key[key] = _KeyedRequest(verb, arguments, operation.id)
+            operation.key = key
+            operation.arguments = arguments
         self._forget_oldest()
         return operation
 
@@ -195,7 +189,6 @@ class Operations:
         ended = [operation_id for operation_id, each in self.by_id.items() if each.has_ended]
         for operation_id in ended[: max(0, len(self.by_id) - MAX_KEPT)]:
             del self.by_id[operation_id]
-        self._by_key = {key: first for key, first in self._by_key.items() if first.operation_id in self.by_id}
 
 
 def _end_on(loop: asyncio.AbstractEventLoop, operation: Operation) -> None:

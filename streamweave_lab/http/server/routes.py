@@ -52,17 +52,15 @@ from streamweave_lab.installation import VERSION
 from streamweave_lab.recording.past import Past
 from streamweave_lab.status.document import ConfigStatus, Status
 
+Parameter = Mapping[str, Any]
+"""A Parameter Object of OpenAPI."""
 
-@dataclass(frozen=True)
-class Parameter:
-    """A parameter in the path, the query or a header."""
 
-    name: str
-    place: str
-    """Either "path", "query" or "header"."""
-    description: str
-    schema: Mapping[str, Any]
-    required: bool = False
+def _parameter(
+    name: str, place: str, description: str, schema: Mapping[str, Any], *, required: bool = False
+) -> Parameter:
+    """Describe a parameter. `place` is either "path", "query" or "header"."""
+    return {"name": name, "in": place, "description": description, "required": required, "schema": schema}
 
 
 @dataclass(frozen=True)
@@ -95,36 +93,36 @@ class Endpoint:
         return not self.open and self.path not in ("/status", "/cluster", "/events", "/topology")
 
 
-WAIT = Parameter(
+WAIT = _parameter(
     "wait",
     "query",
     "Seconds to wait for the end of the operation.",
     {"type": "number", "minimum": 0, "maximum": endpoints.MAX_WAIT_SECONDS},
 )
-VERBOSE = Parameter("verbose", "query", "Answer with every check. Any value will do.", {"type": "string"})
-ROLLOUT = Parameter(
+VERBOSE = _parameter("verbose", "query", "Answer with every check. Any value will do.", {"type": "string"})
+ROLLOUT = _parameter(
     "rollout", "query", "Ask instead whether this process leads a started run, or could take over.", {"type": "string"}
 )
-IDEMPOTENCY_KEY = Parameter(
+IDEMPOTENCY_KEY = _parameter(
     "Idempotency-Key",
     "header",
     "A second request with the same key does nothing and answers with the first operation, while that is remembered.",
     {"type": "string", "pattern": "^[!-~]{1,255}$"},
 )
-LAST_EVENT_ID = Parameter(
+LAST_EVENT_ID = _parameter(
     "Last-Event-ID",
     "header",
     "Continue after this event; 0 begins with the oldest that is kept.",
     {"type": "string", "pattern": "^[0-9]{1,18}$"},
 )
 _SHORT_TEXT = {"type": "string", "maxLength": LONGEST_TEXT}
-READER = Parameter("reader", "query", "Any name that no other client uses.", _SHORT_TEXT)
-PORT = Parameter("port", "query", 'Such as "parse.out". Without it, the reader is forgotten.', {"type": "string"})
-TEXT = Parameter("text", "query", "Only items that contain this text, in upper or lower case.", _SHORT_TEXT)
-NODE = Parameter("node", "query", "The name of the node.", {"type": "string"}, required=True)
-QUERY = Parameter("query", "query", "A JSON object with the arguments.", {"type": "string"})
-STARTED_AT = Parameter("started_at", "query", "Refuse unless the run has this `started_at`.", {"type": "string"})
-ID = Parameter("id", "path", "The id of the operation.", {"type": "string", "minLength": 1}, required=True)
+READER = _parameter("reader", "query", "Any name that no other client uses.", _SHORT_TEXT)
+PORT = _parameter("port", "query", 'Such as "parse.out". Without it, the reader is forgotten.', {"type": "string"})
+TEXT = _parameter("text", "query", "Only items that contain this text, in upper or lower case.", _SHORT_TEXT)
+NODE = _parameter("node", "query", "The name of the node.", {"type": "string"}, required=True)
+QUERY = _parameter("query", "query", "A JSON object with the arguments.", {"type": "string"})
+STARTED_AT = _parameter("started_at", "query", "Refuse unless the run has this `started_at`.", {"type": "string"})
+ID = _parameter("id", "path", "The id of the operation.", {"type": "string", "minLength": 1}, required=True)
 
 
 _open_row = partial(Endpoint, "GET", open=True)
@@ -145,7 +143,7 @@ def _question_row(kind: type[Question[Any]]) -> Endpoint:
     summary, _, description = inspect.cleandoc(kind.__doc__ or "").partition("\n")
     schemas = adapter(kind).json_schema()["properties"]  # pydantic's schema of each field
     parameters = tuple(
-        NODE if name == "node" else Parameter(name, "query", f"See `{name}` in the description.", schema)
+        NODE if name == "node" else _parameter(name, "query", f"See `{name}` in the description.", schema)
         for name, schema in schemas.items()
     )
     return _get_row(
@@ -357,7 +355,7 @@ def _describe_endpoint(endpoint: Endpoint, schemas: dict[Any, Any]) -> dict[str,
         "responses": _describe_responses(endpoint, schemas),
     }
     if endpoint.parameters:
-        described["parameters"] = [_describe_parameter(each) for each in endpoint.parameters]
+        described["parameters"] = list(endpoint.parameters)
     if body := endpoint.body:
         content = {"application/json": {"schema": schemas[body], "example": body.example}}
         required = any(each.is_required() for each in body.model_fields.values())
@@ -385,16 +383,6 @@ def _describe_responses(endpoint: Endpoint, schemas: dict[Any, Any]) -> dict[str
         for status in endpoint.statuses:
             responses[str(status)]["headers"] = {"Location": location}
     return responses
-
-
-def _describe_parameter(parameter: Parameter) -> dict[str, Any]:
-    return {
-        "name": parameter.name,
-        "in": parameter.place,
-        "description": parameter.description,
-        "required": parameter.required,
-        "schema": dict(parameter.schema),
-    }
 
 
 def _operation_id(endpoint: Endpoint) -> str:
