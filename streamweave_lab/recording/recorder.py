@@ -158,15 +158,13 @@ class Recorder:
 
         `is_urgent` writes at once. `pause` is the number of seconds until the next sample.
         """
-        try:
+        with suppress(Exception):  # a Status that cannot be made now costs one moment, and must not harm the run
             if self.is_over or (status := self._get_status()) is None:
                 return False
             with self._lock:
                 # Another thread may have recorded the end meanwhile, and this older Status must not follow that.
                 if not self.is_over and self._heartbeat.how == "running":
                     self._record_sample(status, is_urgent, pause)
-        except Exception:  # noqa: S110 - a Status that cannot be made now costs one moment, and must not harm the run
-            pass
         return True
 
     def _run_thread(self) -> None:

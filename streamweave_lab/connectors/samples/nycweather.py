@@ -104,8 +104,5 @@ def read_in_order(path: Path, start: date | None = None) -> Iterator[Timed[Weath
 
 def _rows_of_airport(lines: list[str], origin: str, start: date | None) -> Iterator[Weather]:
     since = 0.0 if start is None else datetime(start.year, start.month, start.day, tzinfo=EASTERN).timestamp()
-    for line in lines:
-        if line.startswith(origin):
-            row = parse_weather(line)
-            if row.time >= since:
-                yield row
+    rows = (parse_weather(line) for line in lines if line.startswith(origin))
+    return (row for row in rows if row.time >= since)

@@ -97,7 +97,7 @@ class Tracer:
         """For each frequent sample point: how often each step ran on the way to it, the point itself included."""
         self.timings: defaultdict[_Step, list[float]] = defaultdict(list)
         """For each step: the seconds of its first executions, with the cost of tracing."""
-        self._trace_by_thread: dict[int, _ThreadTrace] = {}
+        self._trace_by_thread: defaultdict[int, _ThreadTrace] = defaultdict(lambda: _ThreadTrace(self))
         self.until = 0.0
         """When tracing must end; 0 before `begin` and after `end`."""
         self.events_left = _MAX_EVENTS
@@ -123,10 +123,7 @@ class Tracer:
         if self._owners[code.co_filename] != USER or not self._is_at_work():
             return None
         self._code_by_id[id(code)] = code
-        thread = threading.get_ident()
-        if thread not in self._trace_by_thread:
-            self._trace_by_thread[thread] = _ThreadTrace(self)
-        return self._trace_by_thread[thread].enter(frame, now)
+        return self._trace_by_thread[threading.get_ident()].enter(frame, now)
 
     def has_missed_the_node(self) -> bool:
         """Return whether the samples have lines of the user's, but the trace has not come to a frequent point yet."""

@@ -20,9 +20,9 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.questions.settings import setting_text
 from streamweave_lab.graph.items.redaction import is_secret_name
 from streamweave_lab.operators.contents.facts import Due, Held, Shown
-from streamweave_lab.operators.contents.key_texts import key_text
+from streamweave_lab.operators.contents.key_texts import key_text, meanings_of
 from streamweave_lab.operators.contents.state_views import NamedView, WithStateViews, state_views_of
-from streamweave_lab.operators.contents.survey import Census, Found, keys_meant, look_up, search
+from streamweave_lab.operators.contents.survey import Census, Found, look_up, search
 from streamweave_lab.operators.values.tabular import Tabular
 from streamweave_lab.showing import instant, show_briefly
 from streamweave_lab.status.node_contents import KeyContents, KeyValue, NodeContents
@@ -101,7 +101,7 @@ class StateReader:
 
         Raises: LookupRefusedError.
         """
-        name, possible_keys = self._name, keys_meant(typed_key)
+        name, possible_keys = self._name, meanings_of(typed_key)
         if not self._has_keys:
             raise LookupRefusedError(f"node {name!r} keeps nothing by key; ask without a key")
         # Whether this is refused must not depend on which keys the node has, or the refusal would betray them.

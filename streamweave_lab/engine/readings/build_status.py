@@ -11,7 +11,6 @@ run, and its `core` has the scheduler, with a *runner* for each node. `document`
 from __future__ import annotations
 
 from math import inf
-from typing import NamedTuple
 
 from streamweave_lab.config.model import Config, has_file, live_fields_of
 from streamweave_lab.config.tuning import Arguments
@@ -23,7 +22,7 @@ from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.diagnosis import Diagnosis, Estimates, diagnose
 from streamweave_lab.engine.readings.read_in_flight import workloads
 from streamweave_lab.engine.readings.read_losses import read_earlier_losses, read_losses
-from streamweave_lab.engine.readings.read_nodes import NodeReader, declared_counts, declared_traits, read_edges
+from streamweave_lab.engine.readings.read_nodes import NodeReader, declared_counts, declared_traits
 from streamweave_lab.engine.readings.read_splits import read_splits
 from streamweave_lab.engine.readings.readiness import why_not_ready
 from streamweave_lab.engine.readings.summary import Summary
@@ -49,25 +48,15 @@ _ESTIMATE_SECONDS = 0.9
 """For how long `read_summary` reuses its estimates, so that the console makes them only at every fourth reading."""
 
 
-class _FirstStep(NamedTuple):
-    """The facts about the run as a whole, and what the second step needs to describe the same moment."""
-
-    summary: Summary
-    diagnosis: Diagnosis
-    """What slows the run down or holds it up."""
-    now: float
-    has_ended: bool
-
-
 def build_status(run: Execution) -> Status:
     """Return the whole Status."""
-    summary, diagnosis, now, has_ended = _read_run(run, reuses_estimates=False)
-    nodes = NodeReader(run, summary, diagnosis, now, has_ended=has_ended).read_all()
-    edges = read_edges(run.core.channels, diagnosis, now)
-    frontier = summary.status.frontier
+    reader = _read_run(run, reuses_estimates=False)
+    nodes = reader.read_nodes()
+    edges = reader.read_edges()
+    frontier = reader.summary.status.frontier
     newest = max((node.newest for node in nodes if node.newest is not None), default=None)
     lag = None if frontier is None or newest is None else max(0.0, newest - frontier)
-    return document(Status, **vars(summary.status) | {"lag": lag, "nodes": nodes, "edges": edges})
+    return document(Status, **vars(reader.summary.status) | {"lag": lag, "nodes": nodes, "edges": edges})
 
 
 def read_summary(run: Execution) -> Summary:
@@ -75,8 +64,8 @@ def read_summary(run: Execution) -> Summary:
     return _read_run(run, reuses_estimates=True).summary
 
 
-def _read_run(run: Execution, *, reuses_estimates: bool) -> _FirstStep:
-    """Take the first step: read all but the nodes and edges."""
+def _read_run(run: Execution, *, reuses_estimates: bool) -> NodeReader:
+    """Take the first step: read all but the nodes and edges. Return the reader of those, for the same moment."""
     core = run.core
     now = core.clock.now()
     loop = LoopStatus() if run.monitor is None else run.monitor.status()
@@ -139,7 +128,7 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> _FirstStep:
         counts={runner.node.name: declared_counts(runner) for runner in core.runners},
         traits={runner.node.name: declared_traits(runner.facts) for runner in core.runners},
     )
-    return _FirstStep(summary, diagnosis, now, has_ended)
+    return NodeReader(run, summary, diagnosis, now, has_ended=has_ended)
 
 
 def _estimate(run: Execution, state: str, now: float) -> Estimates:

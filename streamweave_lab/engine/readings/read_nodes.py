@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from math import inf
 
-from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -39,28 +38,6 @@ _STATE_BY_ACTIVITY: tuple[NodeState, ...] = ("idle", "busy", "blocked")
 """Indexed by a runner's `activity`, which is a number."""
 
 
-def read_edges(channels: list[Channel], diagnosis: Diagnosis, now: float) -> tuple[EdgeStatus, ...]:
-    """Return the status of each edge, in the order of `channels`."""
-    return tuple(
-        document(
-            EdgeStatus,
-            source=channel.source,
-            target=channel.target,
-            queued=channel.queued,
-            capacity=channel.capacity,
-            peak=channel.peak,
-            sent=channel.sent,
-            received=channel.received,
-            dropped=channel.dropped,
-            blocked_seconds=channel.seconds_blocked(now),
-            blocked=channel.blocked_since is not None,
-            frontier=_time_or_none(channel.watermark),
-            waited=diagnosis.edges[index].waited if diagnosis.edges else None,
-        )
-        for index, channel in enumerate(channels)
-    )
-
-
 def declared_counts(runner: NodeRunner) -> dict[str, int | None]:
     """Return the counters that only some nodes have, by their fields."""
     counts = _UNDECLARED | {field: read() for field, read in runner.facts.counters.items()}
@@ -70,11 +47,11 @@ def declared_counts(runner: NodeRunner) -> dict[str, int | None]:
 
 
 class NodeReader:
-    """Reads the nodes of a run for one Status, whose facts about the whole run are in `summary` already."""
+    """Reads the nodes and edges of a run for one Status, whose facts about the whole run are in `summary` already."""
 
     def __init__(self, run: Execution, summary: Summary, diagnosis: Diagnosis, now: float, *, has_ended: bool) -> None:
         self._run = run
-        self._summary = summary
+        self.summary = summary
         self._diagnosis = diagnosis
         self._now = now
         """The time of the run's monotonic clock at which the Status is taken."""
@@ -82,13 +59,34 @@ class NodeReader:
         self._is_live = run.started_now is not None and not has_ended
         """Whether the run has started and not ended. Only then do the seconds of a node grow."""
 
-    def read_all(self) -> tuple[NodeStatus, ...]:
+    def read_nodes(self) -> tuple[NodeStatus, ...]:
         """Return the status of each node, in the order of the graph."""
         core = self._run.core
         return tuple(self._read(core.by_name[name]) for name in core.graph.nodes)
 
+    def read_edges(self) -> tuple[EdgeStatus, ...]:
+        """Return the status of each edge, in the order of `core.channels`."""
+        return tuple(
+            document(
+                EdgeStatus,
+                source=channel.source,
+                target=channel.target,
+                queued=channel.queued,
+                capacity=channel.capacity,
+                peak=channel.peak,
+                sent=channel.sent,
+                received=channel.received,
+                dropped=channel.dropped,
+                blocked_seconds=channel.seconds_blocked(self._now),
+                blocked=channel.blocked_since is not None,
+                frontier=_time_or_none(channel.watermark),
+                waited=self._diagnosis.edges[index].waited if self._diagnosis.edges else None,
+            )
+            for index, channel in enumerate(self._run.core.channels)
+        )
+
     def _read(self, runner: NodeRunner) -> NodeStatus:
-        run, summary, now = self._run, self._summary, self._now
+        run, summary, now = self._run, self.summary, self._now
         node = runner.node
         seconds = self._seconds_by_activity(runner)
         splits = summary.splits.get(node.name)

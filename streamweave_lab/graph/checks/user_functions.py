@@ -12,6 +12,7 @@ from types import CodeType, CoroutineType
 from typing import Any, Literal
 
 from streamweave_lab.errors import GraphError, NotAwaitedError
+from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.showing import show
 
 Kind = Literal["coroutine", "async generator", "generator"]
@@ -130,7 +131,5 @@ def _wrapped_kind(f: Any, called: Any) -> Kind | None:
 
 def _runs_coroutines(code: CodeType) -> bool:
     """Return whether code mentions a name, such as `asyncio.run`, by which it probably runs a coroutine."""
-    words = {word for name in code.co_names for word in name.lower().split("_")}
-    return bool(words & _RUNNING_WORDS) or any(
-        _runs_coroutines(part) for part in code.co_consts if isinstance(part, CodeType)
-    )
+    words = {word for part in with_inner(code) for name in part.co_names for word in name.lower().split("_")}
+    return bool(words & _RUNNING_WORDS)

@@ -103,10 +103,11 @@ class Edits:
 
     def newly_replaced_classes(self) -> set[type]:
         """Return the old classes whose global names now stand for something else. Each is returned only once."""
-        replaced = set()
-        for namespace, name, value in self._code_at_start.global_lookups():
-            if isinstance(value, type) and namespace.get(name, value) is not value:
-                replaced.add(value)
+        replaced = {
+            value
+            for namespace, name, value in self._code_at_start.global_lookups()
+            if isinstance(value, type) and namespace.get(name, value) is not value
+        }
         replaced -= self._replaced_classes
         self._replaced_classes |= replaced
         return replaced

@@ -69,7 +69,7 @@ def can_be_typed(key: Any, depth: int = _MAX_DEPTH) -> bool:
 
 def meanings_of(text: str) -> list[Any]:
     """Return the keys that a text may mean, the likeliest first: `7` is a number or else a text, and `'7'` a text."""
-    return [*islice(_meanings(text, _MAX_DEPTH), _MAX_MEANINGS)]
+    return [*dict.fromkeys(islice(_meanings(text, _MAX_DEPTH), _MAX_MEANINGS))]  # equal ones count once
 
 
 def _meanings(typed: str, depth: int) -> Iterator[Any]:

@@ -16,7 +16,7 @@ from heapq import nlargest
 from typing import Any
 
 from streamweave_lab.operators.contents.facts import Due, Held
-from streamweave_lab.operators.contents.key_texts import can_be_typed, key_text, meanings_of
+from streamweave_lab.operators.contents.key_texts import can_be_typed, key_text
 from streamweave_lab.operators.contents.sizes import sizes_of
 from streamweave_lab.operators.contents.state_views import StateView
 
@@ -28,30 +28,24 @@ _MOST_COUNTED = 25_000
 _LARGEST_KEPT = 200
 
 
-@dataclass
 class Census:
     """Counts the keys of some views and estimates their sizes. The results can be read before `take` has ended.
 
     An entry is a key with its value in one view. A key may have entries in several views, such as open windows.
     """
 
-    views: Sequence[StateView]
-    _bytes_by_key: dict[Any, int] = field(default_factory=dict)
-    _entry_count: int = 0
-    _measured_count: int = 0
-    _measured_bytes: int = 0
-    keys: int = 0
-    """How many keys there are. This is a lower bound, unless `has_counted_all`."""
-    _has_dropped_keys: bool = False
-    """Whether `_bytes_by_key` was cut down to the largest keys, so that it no longer counts all."""
-    _is_one_dictionary: bool = False
-    """Whether each entry is another key, so that the number of keys is known without reading them."""
-
-    def __post_init__(self) -> None:
-        self.views = [part for view in self.views for part in view.parts()]
+    def __init__(self, views: Sequence[StateView]) -> None:
+        self.views = [part for view in views for part in view.parts()]
+        self._bytes_by_key: dict[Any, int] = {}
         self._entry_count = sum(view.count() for view in self.views)
+        self._measured_count = 0
+        self._measured_bytes = 0
         self.keys = max((view.least_keys() for view in self.views), default=0)
+        """How many keys there are. This is a lower bound, unless `has_counted_all`."""
+        self._has_dropped_keys = False
+        """Whether `_bytes_by_key` was cut down to the largest keys, so that it no longer counts all."""
         self._is_one_dictionary = len(self.views) == 1 and self.keys == self._entry_count
+        """Whether each entry is another key, so that the number of keys is known without reading them."""
 
     def take(self) -> Iterator[None]:
         """Measure the entries, and yield after each few."""
@@ -98,7 +92,6 @@ class Census:
 class Found:
     """The result of a look-up: the values and timers that a node holds for one key."""
 
-    key: Any
     values: list[Held] = field(default_factory=list)
     timers: list[Due] = field(default_factory=list)
     has_more: bool = False
@@ -109,7 +102,7 @@ def look_up(
     key: Any, views: Sequence[StateView], timers_of: Callable[[Any], Iterable[Due]]
 ) -> Generator[None, None, Found]:
     """Return the first values and timers of a key. `timers_of` gives the node's timers that are in no view."""
-    found = Found(key)
+    found = Found()
     for view in views:
         for entry in view.look_up(key):
             if entry is not None:  # None only offers a pause
@@ -149,8 +142,3 @@ def search(text: str, views: Sequence[StateView], found: list[Any]) -> Generator
         if unread > 0:
             is_complete = False
     return is_complete
-
-
-def keys_meant(text: str) -> list[Any]:
-    """Return the different keys that the user's text may mean, such as 7 and "7"."""
-    return [*dict.fromkeys(meanings_of(text))]
