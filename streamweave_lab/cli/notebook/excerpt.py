@@ -127,6 +127,7 @@ class Excerpt:
                     is_needed = each.is_always_needed or bool((each.binds | each.changes) & all_names)
                 if is_needed or each in chosen:
                     chosen.add(each)
+                    all_names |= each.reads
                     read_below = (read_below - each.binds) | each.reads
             if len(chosen) == before:
                 return dict.fromkeys(each for each in self.statements if each in chosen)

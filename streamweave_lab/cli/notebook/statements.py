@@ -43,6 +43,7 @@ class Statement:
         """The names that it uses, also inside functions and classes."""
         own = {each.get_name() for each in self._scope.get_symbols() if each.is_referenced()}
         updated = {name for node in self.nodes if isinstance(node, ast.AugAssign) for name in _root_name(node.target)}
+        own -= {node.name for node in self.nodes if isinstance(node, ast.ExceptHandler)}  # these are local to it
         return own.union(updated, *map(_global_names, self._scope.get_children()))
 
     @cached_property

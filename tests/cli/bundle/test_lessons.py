@@ -12,11 +12,12 @@ from tests.cli.bundle.users import ROOT, call, run_all, save, typed
 
 NOTE = """
 def note_results(graph, file):
-    import pathlib, streamweave_lab
+    import pathlib, re, streamweave_lab
     try:
         results = dict(graph.trace(items=300).results)
     except streamweave_lab.errors.StreamweaveError as error:  # it is live or async, or needs its settings
         results = type(error)
+    results = re.sub("[0-9,.]+ s in the future", "", str(results))  # by the clock
     pathlib.Path(file).write_text(f"{graph}\\n{results}")
 """
 

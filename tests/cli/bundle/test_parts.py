@@ -96,6 +96,11 @@ def test_any_other_statement_is_named_and_stands_as_a_comment(tmp_path, other):
     assert f"# left out: {other}" in module_text(excerpt, Secrets())
 
 
+def test_an_earlier_run_stays_out_if_its_variable_is_assigned_again(tmp_path):
+    excerpt = excerpt_of(tmp_path, "a = sw.Graph('x', path).run_to_end()", "a = 1\nb = a\nk = b", GRAPH, name="graph")
+    assert [each.cell for each in excerpt.left_out] == ["cell 2 of shop.ipynb"]
+
+
 def test_a_magic_inside_a_kept_statement_is_named(tmp_path):
     [warning] = warnings_about(excerpt_of(tmp_path, "for k in (1, 2):\n    !touch a", GRAPH))
     assert "cell 2: !touch a" in warning
