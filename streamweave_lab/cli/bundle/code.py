@@ -7,12 +7,14 @@ service that has run the module before can resume from its checkpoints.
 from __future__ import annotations
 
 import ast
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from importlib.util import decode_source
+from pathlib import Path
 
 from streamweave_lab.cli.bundle.secrets import secret_lines
 from streamweave_lab.cli.errors import LoadError
-from streamweave_lab.cli.load_graph import Target
+from streamweave_lab.cli.load_graph import Spec, Target, blame_user_code
+from streamweave_lab.cli.notebook.runs import Runs, receiver
 from streamweave_lab.cli.notebook.statements import Statement
 from streamweave_lab.cli.notebook.texts import module_text
 from streamweave_lab.cluster.user_code.gather import SentModule
@@ -22,6 +24,21 @@ from streamweave_lab.config.undeclared_secrets import HARMLESS
 from streamweave_lab.errors import ConfigError
 
 APP = "app.py"
+
+
+def starts_in_script(text: str) -> Iterator[str]:
+    """Yield a warning for each start with options in a script. Raises: LoadError if its import would run the graph."""
+    spec = Spec.parse(text)
+    path = spec.path or Path(f"{spec.place.replace('.', '/')}.py")
+    with blame_user_code(spec):
+        trees = ast.parse(path.read_bytes(), path).body if path.suffix == ".py" and path.is_file() else []
+        runs = Runs([Statement(str(path), tree, "") for tree in trees], spec.name)
+    for statement, call in runs.starts.items():
+        place = f"{path}, line {call.lineno} starts the graph"
+        if not isinstance(statement.tree, ast.If) and spec.name in ("", ast.unparse(receiver(call) or call)):
+            raise LoadError(f'{place} at each import; put that under: if __name__ == "__main__":')
+        if call.args or call.keywords:
+            yield f"{place} with options, which the service does not get; give its settings with --config FILE"
 
 
 def app_text(target: Target, kind: type[Config], secrets: Secrets) -> str:

@@ -11,10 +11,11 @@ import sys
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from pathlib import Path
+from tempfile import gettempdir
 
 from pydantic import SecretStr
 
-from streamweave_lab.cli.bundle.code import app_text, code_files
+from streamweave_lab.cli.bundle.code import app_text, code_files, starts_in_script
 from streamweave_lab.cli.bundle.data import data_files, files_at
 from streamweave_lab.cli.bundle.folder import CONFIG, MANIFEST, Manifest, is_inside
 from streamweave_lab.cli.bundle.requirements import requirement_files
@@ -47,6 +48,7 @@ USER 10001
 CMD {command}
 """
 _DOCKERIGNORE = "**/.*\n**/*.new\n**/__pycache__\nkubernetes\nsystemd\ntoken\nvenv\n"
+_EXTRA_BY_SUFFIX = {".zst": "files", ".xlsx": "tables", ".parquet": "tables"}
 _IN_CONTAINER = "--work-in /var/lib/streamweave/files --checkpoint /var/lib/streamweave/checkpoints --on-term suspend"
 
 
@@ -62,6 +64,7 @@ def bundle_of(
 
     The arguments are those of the command. Raises: LoadError, ConfigError.
     """
+    warnings += starts_in_script(spec)
     uses, folder = Uses(), Path.cwd()
     with watching(uses):
         target = load(spec, class_name, warnings.append)
@@ -72,6 +75,7 @@ def bundle_of(
         raise LoadError(f"{spec} changes into the folder {Path.cwd()}, which a service lacks; put it into the paths")
 
     uses.add_graph(graph, config, app_text(target, kind, Secrets()))
+    uses.folders -= {Path(name) for name in (graph.name, *graph.nodes)}  # the bundle often has the graph's name
     texts = [(name, value) for name, value in vars(target.module).items() if isinstance(value, str | SecretStr)]
     secrets = known_secrets([*uses.settings, *texts, *((name, os.environ.get(name)) for name in uses.variables)])
     warnings[:] = map(secrets.hide, warnings)
@@ -131,19 +135,22 @@ def _extras(graph: Graph, uses: Uses, outputs: Collection[Path]) -> Iterator[str
     yield from ("cli", "ops", *(uses.extras - {"lab"}))
     if any(getattr(node, "workers", None) for node in graph):
         yield "workers"
-    if any(path.suffix == ".zst" for place in (*uses.read, *outputs) for path in (place, *files_at(place))):
-        yield "files"
+    suffixes = {path.suffix for place in (*uses.read, *outputs) for path in (place, *files_at(place))}
+    yield from (extra for suffix, extra in _EXTRA_BY_SUFFIX.items() if suffix in suffixes)
 
 
 def _outside(uses: Uses, manifest: Manifest, outputs: Collection[Path]) -> Iterator[str]:
     """Yield a sentence for what the service will change or need outside the bundle."""
     for path, who in uses.changed.items():
-        yield f"{who} writes or removes {path}, and each start repeats that; leave it out if it must not"
+        if path.exists() or path.parent != Path(gettempdir()):
+            yield f"{who} has just written or removed {path}, and each start repeats that; leave it out if it must not"
+    for name in sorted(uses.unpickled):
+        yield f"a pickle needs the notebook's {name}, and fails in a service; move that to a module, and pickle anew"
     for path in outputs:
         if not is_inside(path):
             yield f"the graph writes {path}; make sure that the service can, or give a path inside this folder"
     for name, is_required in uses.variables.items():
-        remedy = "set it for `deploy` and the service" if is_required else "it is optional"
+        remedy = "set it for `deploy` and the service" if is_required else "it is not set here, so its default counts"
         yield f"the code reads the variable {name}, whose value is not in the bundle; {remedy}"
     for name in manifest.secrets:
         yield f"the secret {name} is not in the bundle; install.sh asks for it, and `run` reads {variable_of(name)}"

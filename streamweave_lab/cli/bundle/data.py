@@ -7,7 +7,10 @@ it is live, large or secret, unless the user names it with --include.
 from __future__ import annotations
 
 import glob
+import os
+import sqlite3
 from collections.abc import Collection
+from contextlib import closing
 from pathlib import Path
 
 from streamweave_lab.cli.bundle.folder import is_inside
@@ -38,27 +41,42 @@ def data_files(
         if each.file
     ]
     roots = sorted((root for root in (Path.cwd(), *tops) if f"{root}/" not in text), reverse=True)
-    data = {file.as_posix(): file.read_bytes() for place in included for file in files_at(place)}
+    data = {file.as_posix(): _content(file) for place in included for file in files_at(place)}
     for place, who in uses.read.items():
         root = next((each for each in roots if place.is_relative_to(each)), None)
         found = {(file.relative_to(root) if root else file).as_posix(): file for file in files_at(place)}
         if found and found.keys() <= data.keys():
             continue
-        if not is_inside(place.relative_to(root) if root else place):
+        if not is_inside(name := place.relative_to(root) if root else place):
             why = f"its path does not move with the bundle; give a relative one inside {Path.cwd()}, or {_ELSEWHERE}"
         elif place in uses.followed:
             why = f"it is followed, and a copy would get nothing new; {_ELSEWHERE}"
         elif not found:
             why = f"it is missing; correct the path, or {_ELSEWHERE}"
         elif sum(map(len, data.values())) + sum(file.stat().st_size for file in found.values()) > MAX_BYTES:
-            why = f"the data would exceed {MAX_BYTES // 10**6} MB; add --include {place}, or {_ELSEWHERE}"
+            why = f"the data would exceed {MAX_BYTES // 10**6} MB; add --include {name}, or {_ELSEWHERE}"
         elif any(is_secret_file(file, secrets) for file in found.values()):
-            why = f"it seems to hold a secret; {_ELSEWHERE}, or use a variable. If it holds none, add --include {place}"
+            why = f"it seems to hold a secret; {_ELSEWHERE}, or use a variable. If it holds none, add --include {name}"
         else:
-            data |= {name: file.read_bytes() for name, file in found.items()}
+            data |= {key: _content(file) for key, file in found.items()}
             continue
         warnings.append(f"{who} reads {place}, which is not in the bundle: {why}")
+    for folder in sorted(filter(os.path.isdir, uses.folders - {*uses.read, *uses.changed})):
+        files = (file for file in folder.rglob("[!.]*") if file.is_file() and file.suffix not in (".py", ".pyc"))
+        if folder.name.strip(".") and any(file.as_posix() not in data for file in files):
+            remedy = f"add --include {folder}" if is_inside(folder) else _ELSEWHERE
+            warnings.append(
+                f"the code names the folder {folder}, of which files stay behind; if it reads them, {remedy}"
+            )
     return data
+
+
+def _content(file: Path) -> bytes:
+    """Return the bytes of a file. A SQLite database that a kernel has open keeps its newest rows in a second one."""
+    if not Path(f"{file}-wal").exists():
+        return file.read_bytes()
+    with closing(sqlite3.connect(file)) as database:
+        return database.serialize()
 
 
 def files_at(place: Path) -> list[Path]:

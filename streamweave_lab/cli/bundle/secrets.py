@@ -29,7 +29,7 @@ _NAMED_TEXT = re.compile(
     re.VERBOSE,
 )
 _SUSPECT = re.compile(
-    rf"{TELLING_WORDS}|login|bearer|environ|_key\b|\b(set_)?env\b|^[!%].* -[up]|\b(?=[a-z]*\d)[a-z\d]{{16}}",
+    rf"{TELLING_WORDS}|creds|login|bearer|environ|_key\b|\b(set_)?env\b|^[!%].* -[up]|\b(?=[a-z]*\d)[a-z\d]{{16}}",
     re.IGNORECASE,
 )
 _VALUE = re.compile(r'''""".*?"""|\'\'\'.*?\'\'\'|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|(?<=#)[^\n]+''', re.DOTALL)
@@ -60,8 +60,11 @@ def secret_lines(code: str, secrets: Secrets) -> list[int]:
     lines = code.split("\n")
     found = {code.count("\n", 0, match.end()) + 1 for match in _named_secrets(code)}
     texts = [(number, line.partition("# ")[2]) for number, line in enumerate(lines, 1)]
-    # In a comment, `token=name` is code that was put aside. With quotes, the search above has found it.
-    texts = [(number, text if "://" in text else text.replace("=", " ")) for number, text in texts]
+    # In a comment, `token=name` is code that was put aside. But `token: a1b2` is a note of its value.
+    texts = [
+        (number, text if "://" in text else re.sub(r": +(?=\S*\d\S*$)", "=", text.replace("=", " ")))
+        for number, text in texts
+    ]
     constants = (node for node in ast.walk(ast.parse(code)) if isinstance(node, ast.Constant))
     texts += [(node.end_lineno or 0, node.value) for node in constants if isinstance(node.value, str)]
     formatted = (node for node in ast.walk(ast.parse(code)) if isinstance(node, ast.JoinedStr))
@@ -86,7 +89,8 @@ def is_secret_file(file: Path, secrets: Secrets) -> bool:
     with file.open("rb") as opened:
         text = opened.read(_SCANNED_BYTES).decode(errors="replace")
     keys = re.findall(r"^[ \t]*([\w.-]+) *[:=] *\S", text, re.MULTILINE)  # as in YAML, TOML and INI files
-    names = (file.stem.replace("secrets", "secret"), *keys)
+    columns = re.findall(r"(?i)passw(?:or)?d|api_?key", text.partition("\n")[0])
+    names = (re.sub(r"(?i)(^|[-_.])key$|secrets|creds", "secret", file.stem), *keys, *columns)
     return any(map(is_secret_name, names)) or holds_secret(text) or secrets.hide(text) != text
 
 

@@ -43,10 +43,10 @@ def config_text(kind: type[Config], config: Config | None, secrets: Secrets, war
         else:
             lines.append(f"# {name} =")
             if is_set or (leaf and leaf.info.is_required() and not config):
-                warnings.append(
-                    f"{CONFIG} lacks the setting {name}, whose value is missing or may have a secret; set it there, or "
-                    "make it a setting of type SecretStr"
-                )
+                remedy = "set it there, or make None its default"
+                if value is not None:
+                    remedy = "it may have a secret, so give it the type SecretStr, or set it there"
+                warnings.append(f"{CONFIG} lacks the setting {name}; {remedy}")
     return "\n".join(lines).strip() + "\n"
 
 

@@ -19,6 +19,7 @@ from typing import Any
 
 from streamweave_lab import extras
 from streamweave_lab.cli.errors import LoadError
+from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.user_code.gather import SentModule, imports_of_file, read_user_modules
 from streamweave_lab.config.fields import values_of
 from streamweave_lab.config.model import Config
@@ -45,6 +46,11 @@ class Uses:
     """Files, folders and patterns."""
     followed: set[Path] = field(default_factory=set)
     """Those of them in which a source waits for more."""
+    folders: set[Path] = field(default_factory=set)
+    """The texts in code and settings that may name a folder. Which of its files are needed is not known."""
+    unpickled: set[str] = field(default_factory=set)
+    """The classes of the notebook that a pickle names."""
+    began: float = field(default_factory=SYSTEM_CLOCK.wall)
     changed: dict[Path, str] = field(default_factory=dict)
     """The files that the code writes or removes while it builds the graph."""
     variables: dict[str, bool] = field(default_factory=dict)
@@ -78,6 +84,9 @@ class Uses:
                 self.settings += [(f"{node.name}.{name}", value) for name, value in values_of(node.server).items()]
         for name, value in self.settings:
             self._add_setting(name, value)
+        for path, who in self.read.items():  # compiled libraries, such as SQLite, write without an audit event
+            if path not in self.followed and path.is_file() and path.stat().st_mtime > self.began:
+                self.changed.setdefault(path, who)
         outputs = {file.absolute() for node in graph if (file := facts_of(node).file)}
         self.read = {path: who for path, who in self.read.items() if path.absolute() not in outputs}
 
@@ -94,6 +103,8 @@ class Uses:
                 self._add_setting(name, each)
         elif (isinstance(value, Path) and not value.is_dir()) or _names_a_file(value):
             self.read.setdefault(Path(value), f"the setting {name}")
+        elif isinstance(value, str | Path):
+            self.folders.add(Path(value))
 
     def _add_code(self, code: str | bytes, folder: Path) -> None:
         """Add the variables and existing files that code names. A function may use them only when items flow."""
@@ -102,6 +113,8 @@ class Uses:
                 for path in filter(_names_a_file, (Path(node.value), folder / node.value)):
                     if path not in self.changed:
                         self.read.setdefault(path, "the code")
+                if not _names_a_file(node.value):
+                    self.folders.add(Path(node.value.rpartition("/")[0] or node.value))
             elif isinstance(node, ast.Call | ast.Subscript) and (found := _VARIABLE.match(ast.unparse(node))):
                 self.add_variable(found[1], is_required=found[1] in os.environ or "[" in found[0])
 
@@ -127,6 +140,8 @@ def watching(uses: Uses) -> Iterator[None]:
     def audit(event: str, arguments: tuple[Any, ...]) -> None:
         if event in ("open", "sqlite3.connect", "os.remove", "shutil.rmtree") and isinstance(os.environ, Watched):
             _add_file(uses, event, arguments)
+        elif event == "pickle.find_class" and arguments[0] == "__main__":
+            uses.unpickled.add(arguments[1])
 
     before = set(sys.modules)
     extras.ASKED_FOR.clear()

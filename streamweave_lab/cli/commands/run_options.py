@@ -58,7 +58,7 @@ run_options = stacked(
     click.option(
         "--work-in",
         type=click.Path(path_type=Path, file_okay=False),
-        help="For a bundle in the current folder: copy its data into this folder, and let the graph work there. "
+        help="For app:graph in the folder of a bundle: copy its data into this folder, and work there. "
         "Relative paths of other options, except --config, begin there too.",
     ),
     address_option("Serve probes, metrics and controls over HTTP here; port 0: any free port."),

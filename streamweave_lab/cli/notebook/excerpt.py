@@ -14,6 +14,7 @@ import ast
 import linecache
 import sys
 from collections.abc import Collection, Iterable
+from itertools import takewhile
 from pathlib import Path
 from types import ModuleType
 
@@ -21,6 +22,8 @@ from streamweave_lab.cli.errors import LoadError, suggest
 from streamweave_lab.cli.notebook.cells import EXCLUDE, read_statements
 from streamweave_lab.cli.notebook.runs import Runs, called, receiver
 from streamweave_lab.cli.notebook.statements import Statement
+
+_DISPLAY = "def display(*values, **options): ...  # a service shows nothing"
 
 
 class Excerpt:
@@ -47,13 +50,20 @@ class Excerpt:
         starts = [each for each in self.statements[end:] if self._starts_graph(each)]
         self.start = starts[-1] if starts else None
         """The last statement that starts the graph."""
+        if "display" in self.names - self.runs.assigned:  # a kernel has it without an import
+            self.statements.insert(0, Statement(self.statements[0].cell, ast.parse(_DISPLAY).body[0], _DISPLAY))
+            self.kept = {self.statements[0]: None} | self.kept
         self.module = ModuleType("__main__", f"The notebook {path.name}.")
 
     @property
     def left_out(self) -> list[Statement]:
         """The statements that must be named, because the results may differ without them."""
         others = (each for each in self.statements if each not in self.kept)
-        return [each for each in others if not self.runs.only_looks(each) or each.binds & self.names]
+        # The functions of an earlier run may have changed a variable.
+        earlier_runs = {*takewhile(lambda each: each is not self.start, self.runs.starts)}
+        return [
+            each for each in others if not self.runs.only_looks(each) or each.binds & self.names or each in earlier_runs
+        ]
 
     def run(self) -> ModuleType:
         """Run the kept statements, and return them as a module.

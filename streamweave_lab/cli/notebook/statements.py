@@ -6,11 +6,15 @@ These are found in its text, without running it. What a call changes inside the 
 from __future__ import annotations
 
 import ast
+import re
 import symtable
 from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import dataclass
 from functools import cached_property
+
+_ONLY_READS = re.compile(r"\.(to_\w+|plot(\.\w+)?|hist|head|tail|describe)$")
+"""The methods that show or export a table. They change nothing in it, and a service should not repeat them."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -124,7 +128,7 @@ def _global_names(scope: symtable.SymbolTable) -> set[str]:
 def _changed_names(tree: ast.AST) -> Iterator[str]:
     """Yield the `x` if this part of a statement is `x.f()`, or the target of `x.y = …` or `x[0] = …`."""
     match tree:
-        case ast.Expr(value=ast.Call(func=ast.Attribute() as target)):
+        case ast.Expr(value=ast.Call(func=ast.Attribute() as target)) if not _ONLY_READS.search(ast.unparse(target)):
             yield from _root_name(target)
         case ast.Attribute(ctx=ast.Store()) | ast.Subscript(ctx=ast.Store() | ast.Del()):
             yield from _root_name(tree)

@@ -6,6 +6,7 @@ Both show a statement that is left out without the secrets that it may have.
 from __future__ import annotations
 
 import ast
+import builtins
 import re
 from collections.abc import Iterator
 from itertools import groupby
@@ -47,6 +48,9 @@ def warnings_about(excerpt: Excerpt) -> Iterator[str]:
                 f"The tag {EXCLUDE} leaves a whole cell out without this warning.",
             )
         )
+    defined = {*dir(builtins)}.union(*(each.binds for each in excerpt.kept))
+    if "*" not in defined and (missing := ", ".join(sorted(excerpt.names - defined))):
+        yield f"the graph's code uses {missing}, which no kept statement defines; define or import that above the graph"
     for each in excerpt.kept:
         if each in excerpt.runs.starts:
             yield f"the graph needs what this run makes, so each start repeats it: {_short(each)}"
@@ -66,9 +70,10 @@ def _hint(excerpt: Excerpt, statement: Statement) -> str:
         return "  <- only a kernel runs this; write it in Python if the graph needs it"
     if statement in excerpt.runs.starts and statement.binds & excerpt.names:
         return "  <- a service lacks this run; if the graph needs its results, save them in a file"
+    if statement is excerpt.start:
+        return "  <- `bundle` takes its settings, but no other option; `run` needs --config"
     if statement in excerpt.runs.about_runs:
-        is_settings = statement is excerpt.start or re.search(r"\.(configure|tune)\(", statement.text)
-        return "  <- a service has its own options and configuration file" if is_settings else ""
+        return "  <- put this into the configuration file" if re.search(r"\.(configure|tune)\(", statement.text) else ""
     functions = [each for each in excerpt.statements if each.binds & statement.reads]
     used = statement.reads.union(*(each.reads_later for each in functions))
     has_effect = statement.changes or any(isinstance(node, ast.Call) for node in statement.nodes)

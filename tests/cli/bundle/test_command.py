@@ -1,7 +1,9 @@
 """What `bundle` takes along, names and refuses, and what `deploy` and `run` make of its folder."""
 
 import json
+import sqlite3
 import tomllib
+from contextlib import closing
 
 import pytest
 
@@ -116,6 +118,36 @@ def test_a_setting_that_only_looks_secret_is_deployed_if_its_line_says_so(tmp_pa
     assert "# not a secret" in typed(tmp_path, DEPLOY, code=78)
     (tmp_path / "shop" / "config.toml").write_text("token = 'coin'  # not a secret")
     typed(tmp_path, DEPLOY)
+
+
+def test_an_open_database_goes_along_whole_and_what_cannot_be_seen_is_named(tmp_path):
+    code = """
+        import os, pickle, sqlite3
+        db, log = sqlite3.connect("rates.db"), sqlite3.connect("log.db")
+        log.execute("create table if not exists t (n)")
+        [[k]] = db.execute("select sum(n) from t")
+        def later(): return os.listdir("pictures"), open("key.txt"), open("logins.csv"), log
+        class Model: pass
+        pickle.loads(pickle.dumps(Model()))
+        display(k)
+    """
+    files = {"pictures/a.png": "", "key.txt": "hush", "logins.csv": "user,password"}
+    save(tmp_path, code, f"graph = {graph_of('lambda n: n * k')}", files=files, tags={2: "service-include"})
+    with closing(sqlite3.connect(tmp_path / "rates.db")) as database:
+        database.executescript("pragma journal_mode=wal; create table t (n); insert into t values (2), (3)")
+        said = typed(tmp_path, BUNDLE)
+    for words in ("--include pictures", "reads key.txt", "reads logins.csv", "removed log.db", "notebook's Model"):
+        assert words in said
+    assert try_it(tmp_path / "shop", said) == [5, 10, 15]
+
+
+def test_a_script_that_starts_its_graph_is_not_run_and_its_options_are_named(tmp_path):
+    start = "graph.run_to_end(at_end='suspend')"
+    save(tmp_path, files={"a.py": f"{IMPORTS}\n{PLAIN}\n{start}"})
+    assert "a.py, line 4 starts the graph at each import" in typed(tmp_path, "bundle a.py --to shop", code=78)
+    save(tmp_path, files={"a.py": f"{IMPORTS}\n{PLAIN}\nif __name__ == '__main__': {start}"})
+    assert "a.py, line 4 starts the graph with options" in typed(tmp_path, "bundle a.py --to shop")
+    assert not (tmp_path / "out.jsonl").exists()
 
 
 def test_each_file_goes_along_or_is_named(tmp_path):

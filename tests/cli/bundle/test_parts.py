@@ -19,6 +19,7 @@ GRAPH = f"graph = {graph_of('lambda n: n * k')}"
         "API_KEY = 'hush-1'",
         "password: SecretStr = sw.live('hush-1')",
         "KEY = 'hush-4f9a81c07be2d6355a10'",
+        "x = 1  # password: hush-1",
         "x = SecretStr('hush-1')",
         "connect(host='a', password='hush-1')",
         "os.environ['DB_PASSWORD'] = 'hush-1'",
@@ -67,7 +68,7 @@ def excerpt_of(folder, *cells, name="", tags=None):
 
 
 @pytest.mark.parametrize(
-    "quiet", ["run", "graph", "await run.done()", "sw.console(run)", "print(run['out'].items)", "graph.run_to_end()"]
+    "quiet", ["run", "graph", "await run.done()", "sw.console(run)", "print(run['out'].items)", "graph.trace()"]
 )
 def test_what_starts_awaits_or_shows_a_run_stays_out_without_a_word_even_if_its_cell_is_included(tmp_path, quiet):
     excerpt = excerpt_of(tmp_path, "k = 1", GRAPH, f"run = graph.start()\n{quiet}", tags={4: "service-include"})
@@ -99,6 +100,15 @@ def test_any_other_statement_is_named_and_stands_as_a_comment(tmp_path, other):
 def test_an_earlier_run_stays_out_if_its_variable_is_assigned_again(tmp_path):
     excerpt = excerpt_of(tmp_path, "a = sw.Graph('x', path).run_to_end()", "a = 1\nb = a\nk = b", GRAPH, name="graph")
     assert [each.cell for each in excerpt.left_out] == ["cell 2 of shop.ipynb"]
+
+
+def test_an_export_a_trial_run_and_an_undefined_name_are_named(tmp_path):
+    cells = ("k = table()\nk.to_sql('t')", GRAPH, "graph.run_to_end()", "graph.start()")
+    left_out, undefined = warnings_about(excerpt_of(tmp_path, *cells))
+    assert "2 statements" in left_out
+    assert "cell 2: k.to_sql" in left_out
+    assert "cell 4: graph.run_to_end" in left_out
+    assert "uses table," in undefined
 
 
 def test_a_magic_inside_a_kept_statement_is_named(tmp_path):
