@@ -108,6 +108,11 @@ def show_frames(error: BaseException) -> str:
     return "Traceback (most recent call last):\n" + "".join(format_tb(error.__traceback__))
 
 
+def cut_to(text: str, limit: int) -> str:
+    """Return a text with at most `limit` characters. One that was longer ends with "…"."""
+    return text if len(text) <= limit else f"{text[: limit - 1]}…"
+
+
 def how_many(count: int, what: str) -> str:
     """Return a number with its noun, such as "1 item" or "2,000 items"."""
     return f"{count:,} {what}{'' if count == 1 else 's'}"
@@ -148,8 +153,7 @@ def _join_up_to(fragments: Iterator[str], limit: int) -> str:
                 break
     except Exception as error:  # such as a metaclass that raises, or a dict that another thread changes
         parts.append(f"<cannot be shown: {type(error).__name__}>")
-    text = "".join(parts)
-    return _encodable(text if len(text) <= limit else f"{text[: limit - 1]}…")
+    return _encodable(cut_to("".join(parts), limit))
 
 
 def _encodable(text: str) -> str:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping
-from difflib import get_close_matches
 from importlib import import_module
 from typing import Any, NamedTuple
 
@@ -25,6 +24,7 @@ except ModuleNotFoundError as error:
 import streamweave_lab
 from streamweave_lab.cli.errors import exit_on_errors
 from streamweave_lab.cli.streams import whole_process
+from streamweave_lab.showing import did_you_mean
 
 
 class Entry(NamedTuple):
@@ -63,9 +63,8 @@ class LazyGroup(click.Group):
         name = args[0]
         # Parsing is "resilient" during shell completion, where nothing may fail.
         if not ctx.resilient_parsing and not name.startswith("-") and name not in self.list_commands(ctx):
-            near = get_close_matches(name, self.list_commands(ctx), n=1)
-            hint = f"; did you mean {near[0]!r}?" if near else f"; there are {', '.join(self.list_commands(ctx))}"
-            raise click.UsageError(f"there is no command {name!r}{hint}", ctx)
+            hint = did_you_mean(name, self.list_commands(ctx), f"there are {', '.join(self.list_commands(ctx))}", repr)
+            raise click.UsageError(f"there is no command {name!r}; {hint}", ctx)
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

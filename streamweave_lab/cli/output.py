@@ -8,15 +8,19 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
-from rich.console import Console
+from rich.console import Console, OverflowMethod
 from rich.text import Text
 
 from streamweave_lab.showing import byte_size, printable, printable_json, printable_line
+from streamweave_lab.status.graph_lines import aligned_lines
+
+if TYPE_CHECKING:
+    from rich.table import Table
 
 Row = Sequence[Any]
 
@@ -50,11 +54,9 @@ def put_table(heads: Sequence[str], rows: Iterable[Row], *, right: Iterable[str]
     """
     cells = [[_cell_text(cell) for cell in row] for row in rows]
     if on_terminal():
-        _put_framed(heads, cells, set(right))
-        return
-    widths = [max(map(len, column)) for column in zip(heads, *cells, strict=True)]
-    for row in [list(heads), *cells]:
-        say("  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip())
+        Console().print(framed_table(heads, cells, set(right), overflow="fold"))
+    else:
+        say("\n".join(aligned_lines([heads, *cells])))
 
 
 def put_facts(facts: dict[str, Any]) -> None:
@@ -92,13 +94,15 @@ def _cell_text(value: Any) -> str:
     return f"{value:,}" if isinstance(value, int) else printable_line(str(value))
 
 
-def _put_framed(heads: Sequence[str], rows: list[list[str]], right: set[str]) -> None:
-    """Print the table of `put_table` for a terminal."""
+def framed_table(
+    heads: Sequence[str], rows: Iterable[Sequence[str]], right: Container[str], *, overflow: OverflowMethod
+) -> Table:
+    """Return a table for a terminal. Its cells must be printable. `overflow` says what becomes of too long a word."""
     from rich.table import Table
 
     table = Table()
     for head in heads:
-        table.add_column(head, justify="right" if head in right else "left", overflow="fold")
+        table.add_column(head, justify="right" if head in right else "left", overflow=overflow)
     for row in rows:
         table.add_row(*map(Text, row))  # as Text, so that Rich does not read brackets as markup
-    Console().print(table)
+    return table

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from streamweave_lab.cli.output import framed_table
 from streamweave_lab.showing import duration, printable_line
 from streamweave_lab.status.document import ShardStatus, Status
 
@@ -21,15 +22,8 @@ RIGHT_HEADINGS = ("epoch", "config", "behind", "checkpoint", "answered")
 
 def framed_shards(status: Status) -> Table:
     """Return a table with a row for each shard."""
-    from rich.table import Table
-    from rich.text import Text
-
-    table = Table()
-    for head in (*LEFT_HEADINGS, *RIGHT_HEADINGS):
-        table.add_column(head, justify="right" if head in RIGHT_HEADINGS else "left")
-    for shard in status.shards:
-        table.add_row(*map(Text, shard_cells(shard, status)))
-    return table
+    rows = [shard_cells(shard, status) for shard in status.shards]
+    return framed_table((*LEFT_HEADINGS, *RIGHT_HEADINGS), rows, RIGHT_HEADINGS, overflow="ellipsis")
 
 
 def shard_cells(shard: ShardStatus, status: Status) -> tuple[str, ...]:

@@ -24,7 +24,7 @@ from streamweave_lab.config.aliases import dotted_name
 from streamweave_lab.config.fields import Leaf, leaves
 from streamweave_lab.config.hints import value_hint
 from streamweave_lab.config.secrets import MASK, revealed
-from streamweave_lab.showing import show
+from streamweave_lab.showing import cut_to, show
 
 
 class ExternalProblem(str):
@@ -116,7 +116,7 @@ def short(value: Any) -> str:
 def printable(name: str, limit: int = 100) -> str:
     """Return a name that a user wrote, fit for a sentence: in one line, short, and without control characters."""
     name = name if name.isprintable() else ascii(name)[1:-1]
-    return name if len(name) <= limit else name[: limit - 1] + "…"
+    return cut_to(name, limit)
 
 
 def without_secrets(problems: tuple[str, ...], values: Mapping[str, Any], model: type[BaseModel]) -> tuple[str, ...]:

@@ -23,7 +23,7 @@ from pydantic import BaseModel
 from streamweave_lab.graph.batch import Failure, details_of
 from streamweave_lab.operators.windows.folds.folds import WindowResult
 from streamweave_lab.operators.windows.window_state import Pane
-from streamweave_lab.showing import LONGEST, LONGEST_ERROR, instant, printable_line, show, show_text
+from streamweave_lab.showing import LONGEST, LONGEST_ERROR, cut_to, instant, printable_line, show, show_text
 
 MOST_COLUMNS = 40
 """The most columns that a table shows. Of a wider item one extra column is kept, to tell that it was cut."""
@@ -162,8 +162,7 @@ def text_of(value: Any, hide: Callable[[str], str]) -> str:
         text = show_text(value, LONGEST_ERROR)
     else:
         text = "" if value is None else show(value, LONGEST_ERROR)
-    text = printable_line(hide(text))
-    return text if len(text) <= LONGEST else f"{text[: LONGEST - 1]}…"
+    return cut_to(printable_line(hide(text)), LONGEST)
 
 
 def rounded(column: Sequence[Any]) -> list[str | None]:

@@ -30,7 +30,7 @@ from streamweave_lab.engine.queue import Queue
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.drawing.shape import GraphShape, shape_of
-from streamweave_lab.graph.drawing.svg import EdgeLook, GraphLook, NodeLook, draw_html_image, draw_svg
+from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, draw_html_image, draw_svg
 from streamweave_lab.graph.facts import facts_of, has_own_code
 from streamweave_lab.graph.fields.picking import is_same_pick
 from streamweave_lab.graph.graph import Graph
@@ -190,9 +190,7 @@ class SpreadPlan:
 
     def _drawing(self) -> tuple[GraphShape, GraphLook]:
         nodes = {node: NodeLook(caption=self.where(node)) for node in self.places}
-        edges = {
-            (repr(each.edge.source), repr(each.edge.target)): EdgeLook(caption=each.how) for each in self.exchanged
-        }
+        edges = {(repr(each.edge.source), repr(each.edge.target)): each.how for each in self.exchanged}
         return shape_of(self.graph), GraphLook(nodes, edges)
 
 

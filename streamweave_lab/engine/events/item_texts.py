@@ -10,7 +10,7 @@ from typing import Any
 
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item, redact_traceback, show_item
-from streamweave_lab.showing import LONGEST, show_briefly, show_text
+from streamweave_lab.showing import LONGEST, cut_to, show_briefly, show_text
 from streamweave_lab.tracebacks.own_line import end_of
 
 _LONGEST_SECRET = 4000
@@ -45,5 +45,4 @@ class ItemTexts:
         return end_of(self.secrets.hide(redact_traceback(self.redact, error)), _MAX_TRACEBACK_CHARACTERS)
 
     def _mask_and_cut(self, text: str, limit: int) -> str:
-        text = self.secrets.hide(text)
-        return text if len(text) <= limit else f"{text[: limit - 1]}…"
+        return cut_to(self.secrets.hide(text), limit)

@@ -37,7 +37,7 @@ from streamweave_lab.graph.items.redaction import TELLING_WORDS, is_secret_name,
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.function_base import FunctionNode
 from streamweave_lab.operators.windows.folds.folds import Fold
-from streamweave_lab.showing import LONGEST, show
+from streamweave_lab.showing import LONGEST, cut_to, show
 from streamweave_lab.threads import outcome_of
 from streamweave_lab.typehints import signature_of
 
@@ -112,7 +112,7 @@ def settings_of(node: Node, config_fields: Iterable[str], secrets: Secrets, *, r
             text = setting_text(name, value, secrets, depth)
         except user_failure():
             text = type(value).__name__
-        texts[name] = text if len(text) <= LONGEST else f"{text[: LONGEST - 1]}…"
+        texts[name] = cut_to(text, LONGEST)
     names_in_code = {name for each in _possible_config_readers(node, arguments) for name in _names_used_by(each)}
     in_expressions = {each.name for each in declared_settings(node)}
     used_fields = tuple(

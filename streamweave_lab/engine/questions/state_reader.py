@@ -24,7 +24,7 @@ from streamweave_lab.operators.contents.key_texts import key_text, meanings_of
 from streamweave_lab.operators.contents.state_views import NamedView, WithStateViews, state_views_of
 from streamweave_lab.operators.contents.survey import Census, Found, look_up, search
 from streamweave_lab.operators.values.tabular import Tabular
-from streamweave_lab.showing import instant, show_briefly
+from streamweave_lab.showing import cut_to, instant, show_briefly
 from streamweave_lab.status.node_contents import KeyContents, KeyValue, NodeContents
 
 if TYPE_CHECKING:
@@ -173,7 +173,7 @@ class StateReader:
         # Mask a longer text than is shown, because a secret that is cut would not be found.
         text = self._secrets.hide(show_briefly(value, 5 * _MAX_VALUE_LENGTH))
         return KeyValue(
-            value=text if len(text) <= _MAX_VALUE_LENGTH else f"{text[: _MAX_VALUE_LENGTH - 1]}…",
+            value=cut_to(text, _MAX_VALUE_LENGTH),
             window=_window_text(*held.window) if held.window else "",
             items=held.items,
             basis=self._secrets.hide(held.basis) if is_unredacted else "",  # the calculation, such as "15 / 3"

@@ -64,18 +64,11 @@ class NodeLook:
 
 
 @dataclass(frozen=True)
-class EdgeLook:
-    """How to draw an edge of a run: with a text on it."""
-
-    caption: str = ""
-
-
-@dataclass(frozen=True)
 class GraphLook:
-    """How to draw a run: the looks of nodes by name, and of edges by their two ports. Others get the plain look."""
+    """How to draw a run: the looks of nodes by name, and the captions of edges by their two ports. Others are plain."""
 
     nodes: Mapping[str, NodeLook] = field(default_factory=dict)
-    edges: Mapping[tuple[str, str], EdgeLook] = field(default_factory=dict)
+    edges: Mapping[tuple[str, str], str] = field(default_factory=dict)
     calm: bool = False
     """Whether the edges of errors and late items have the colour of all others."""
 
@@ -83,15 +76,15 @@ class GraphLook:
         """Return the look of a node."""
         return self.nodes.get(node.name, NodeLook())
 
-    def edge(self, edge: EdgeShape) -> EdgeLook:
-        """Return the look of an edge."""
-        return self.edges.get((edge.source, edge.target), EdgeLook())
+    def caption(self, edge: EdgeShape) -> str:
+        """Return the text on an edge, or ""."""
+        return self.edges.get((edge.source, edge.target), "")
 
 
 def draw_svg(shape: GraphShape, look: GraphLook | None = None) -> str:
     """Return a drawing as an SVG document. The same arguments always give the same document."""
     look = look or GraphLook()
-    links = [_layout_link(edge, look.edge(edge).caption) for edge in shape.edges]
+    links = [_layout_link(edge, look.caption(edge)) for edge in shape.edges]
     placed = layout([_layout_box(node, look.node(node)) for node in shape.nodes], links)
     width, height = (_px(side + 2 * MARGIN) for side in (placed.width, placed.height))
     head = (
@@ -157,10 +150,10 @@ def _draw_edges(edges: Iterable[EdgeShape], links: list[Link], placed: Layout, l
     )
     for edge, link, route in ranked:
         colour, dashes = _SPECIAL_LINES.get(link.out, (_LINE_COLOUR, ""))
-        yield _draw_edge(edge, route, _LINE_COLOUR if look.calm else colour, dashes, look.edge(edge))
+        yield _draw_edge(edge, route, _LINE_COLOUR if look.calm else colour, dashes, look.caption(edge))
 
 
-def _draw_edge(edge: EdgeShape, route: tuple[Point, ...], colour: str, dashes: str, look: EdgeLook) -> str:
+def _draw_edge(edge: EdgeShape, route: tuple[Point, ...], colour: str, dashes: str, caption: str) -> str:
     x, y = route[-1]
     path = _curve((*route[:-1], (x - 6, y)))  # the line ends inside the arrowhead
     dash = f' stroke-dasharray="{dashes}" stroke-linecap="round"' if dashes else ""
@@ -170,9 +163,9 @@ def _draw_edge(edge: EdgeShape, route: tuple[Point, ...], colour: str, dashes: s
         f'<path d="{path}" fill="none" stroke="{colour}" stroke-width="{line_width}"{dash}/>',
         f'<path d="M{_px(x)} {_px(y)}l-9 -4.5v9z" fill="{colour}"/>',
     ]
-    if look.caption:
+    if caption:
         (left, above), (right, below) = route[-3:-1]  # the two ends of the last bend
-        parts.append(_draw_label((left + right) / 2, (above + below) / 2, look.caption, _LABEL_COLOUR))
+        parts.append(_draw_label((left + right) / 2, (above + below) / 2, caption, _LABEL_COLOUR))
     return "".join(parts) + "</g>"
 
 

@@ -14,7 +14,7 @@ import numpy as np
 
 from streamweave_lab.jupyter.charts.canvas import GREY, Axis, image
 from streamweave_lab.jupyter.tables.table import captioned_html
-from streamweave_lab.showing import how_many
+from streamweave_lab.showing import cut_to, how_many
 from streamweave_lab.tables.charts.drawing import Drawing
 
 _WIDTH, _HEIGHT = 820, 320
@@ -67,7 +67,7 @@ def _axes(drawing: Drawing, x_axis: Axis, y_axis: Axis) -> Iterator[str]:
         letters = max(3, (_RIGHT - _LEFT) // len(drawing.labels) // _LETTER_PIXELS)
         size = ' font-size="9"' if letters == 3 else ""
         for place, label in enumerate(drawing.labels):
-            text = escape(label if len(label) <= letters else f"{label[: letters - 1]}…")
+            text = escape(cut_to(label, letters))
             yield f'<text x="{x_axis.pixel(place)}" y="{_BOTTOM + 16}"{size}>{text}</text>'
     else:
         is_time = drawing.plan is not None and drawing.plan.scale == "time"

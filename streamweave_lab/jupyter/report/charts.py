@@ -18,6 +18,7 @@ from bokeh.plotting import figure
 from streamweave_lab.jupyter.assets import bokeh_library
 from streamweave_lab.jupyter.report.markup import Html, note, tag
 from streamweave_lab.jupyter.report.series import Series, joined, series_of
+from streamweave_lab.showing import cut_to
 from streamweave_lab.status.document import Status, item_count
 from streamweave_lab.status.findings import change_of
 
@@ -143,7 +144,7 @@ def _mark(chart: Any, changes: Mapping[float, str], times: list[float]) -> None:
     for at, until in pairwise([*changes, times[-1]]):
         room = int(_CHARACTERS_ACROSS * (until - at) / (times[-1] - times[0]))
         if room >= _FEWEST_CHARACTERS:
-            text = changes[at] if len(changes[at]) <= room else f"{changes[at][: room - 1]}…"
+            text = cut_to(changes[at], room)
             style: dict[str, Any] = {"text_font_size": "11px", "text_color": _MARK_COLOUR}
             # PlainText, because Bokeh would take a user's "$$" for the start of a formula.
             label = Label(x=1000 * at, y=4, x_offset=4, y_units="screen", text=PlainText(text=text), **style)

@@ -11,7 +11,7 @@ from typing import Any
 
 from streamweave_lab.engine.tracing.steps import Recording, Span
 from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.showing import instant
+from streamweave_lab.showing import cut_to, instant
 
 _LONGEST = 28
 _PARTS = re.compile(
@@ -31,8 +31,7 @@ _DAY_AND_UNIT = re.compile(r"^\d{4}-\S+ |(:00)? UTC$| s$")
 def label_of(text: str, span: Span | None = None) -> str:
     """Return only the values in the text of an item, after the bounds of a window if one is given."""
     label = " ".join(_PARTS.sub(_kept, text).split()).rstrip(",") or text
-    if len(label) > _LONGEST:
-        label = f"{label[: _LONGEST - 1]}…"
+    label = cut_to(label, _LONGEST)
     if span is None:
         return label
     start, end = (_DAY_AND_UNIT.sub("", instant(bound)) for bound in span[:2])

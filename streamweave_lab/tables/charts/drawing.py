@@ -18,7 +18,7 @@ from typing import Any
 import numpy as np
 
 from streamweave_lab.graph.values.missing import is_missing
-from streamweave_lab.showing import how_many
+from streamweave_lab.showing import cut_to, how_many
 from streamweave_lab.tables.cells import text_of
 from streamweave_lab.tables.charts.bars import MOST_LABELS, Histogram, LabelBars, side_by_side
 from streamweave_lab.tables.charts.plan import Plan
@@ -180,4 +180,4 @@ class DrawingMaker:
 
     def _display_name(self, value: Any) -> str:
         text = "(missing)" if is_missing(value) else text_of(value, self._hide) or "(empty)"
-        return text if len(text) <= _LONGEST_NAME else f"{text[: _LONGEST_NAME - 1]}…"
+        return cut_to(text, _LONGEST_NAME)

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from streamweave_lab.graph.drawing import svg as drawing
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
-from streamweave_lab.graph.drawing.svg import EdgeLook, GraphLook, NodeLook, draw_html_image, draw_svg, text_width
+from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, draw_html_image, draw_svg, text_width
 from tests.messages import mentions
 
 SVG = "{http://www.w3.org/2000/svg}"
@@ -102,7 +102,7 @@ def test_no_name_kind_or_caption_can_break_out_of_the_drawing(name, kind, captio
     other = f"{name}b"
     nodes = (NodeShape(name, kind, "source"), NodeShape(other, kind, "sink"))
     graph = GraphShape(name, nodes, (EdgeShape(f"{name}.x", f"{other}.in"),))
-    looks = {(f"{name}.x", f"{other}.in"): EdgeLook(caption)}
+    looks = {(f"{name}.x", f"{other}.in"): caption}
     document = draw_svg(graph, GraphLook({name: NodeLook("ok", caption)}, looks))
     tags = {element.tag.removeprefix(SVG) for element in ElementTree.fromstring(document).iter()}
     assert tags <= {"svg", "title", "g", "path", "text", "rect"}
@@ -149,7 +149,7 @@ def test_states_give_nodes_a_tone_a_shape_and_a_caption(flights):
 
 
 def test_an_edge_shows_its_caption(flights):
-    document = draw_svg(flights, GraphLook(edges={("parse.out", "delays.in"): EdgeLook("by key")}))
+    document = draw_svg(flights, GraphLook(edges={("parse.out", "delays.in"): "by key"}))
     assert "by key" in texts(document)
 
 
