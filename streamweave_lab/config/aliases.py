@@ -172,23 +172,14 @@ def _path_with_names(annotation: Any, path: Sequence[str | int]) -> list[str | i
     if not path:
         return []
     model = only_model(annotation)
-    field_and_length = None if model is None else _field_at(model, path)
-    if model is None or field_and_length is None:
-        element_type = _element_type(annotation, of_list=isinstance(path[0], int))
-        return [path[0], *_path_with_names(element_type, path[1:])]
-    name, length = field_and_length
-    return [name, *_path_with_names(fields_of(model)[name].annotation, path[length:])]
-
-
-def _field_at(model: type[BaseModel], path: Sequence[str | int]) -> tuple[str, int] | None:
-    """Return the field of `model` to which the beginning of `path` leads, and the length of that beginning."""
-    if path and path[0] in fields_of(model):
-        return str(path[0]), 1
-    for name, info in fields_of(model).items():
-        for alias_path in _alias_paths(info):
-            if tuple(path[: len(alias_path)]) == alias_path:
-                return name, len(alias_path)
-    return None
+    fields = {} if model is None else fields_of(model)
+    own_paths = [(name, (name,)) for name in fields]  # a field's own name wins over the alias of another
+    alias_paths = [(name, each) for name, info in fields.items() for each in _alias_paths(info)]
+    for name, start in [*own_paths, *alias_paths]:
+        if tuple(path[: len(start)]) == start:
+            return [name, *_path_with_names(fields[name].annotation, path[len(start) :])]
+    element_type = _element_type(annotation, of_list=isinstance(path[0], int))
+    return [path[0], *_path_with_names(element_type, path[1:])]
 
 
 def only_model(annotation: Any) -> type[BaseModel] | None:

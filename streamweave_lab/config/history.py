@@ -206,8 +206,7 @@ def restore_version(present: Config, version: Version, old_config: Config | None
     # Tuning from a file or the environment keeps that source, so that it can be told from tuning that overrides them.
     read = {name: place for name, place in version.sources.items() if is_tuning(model, name) and name not in run_time}
     built._origin = _restored_origin(present, run_time, values, layers.merged.places | read)
-    old_values_with_secrets = old_values if old_config is not None else None
-    return built, tuple(_notes_on_secrets(present_values, old_values_with_secrets, secret_fields, number))
+    return built, tuple(_notes_on_secrets(present, old_config, number))
 
 
 def changed_secrets(old: Config, new: Config) -> list[str]:
@@ -259,19 +258,17 @@ def _restored_origin(present: Config, run_time: set[str], values: dict[str, Any]
     return Origin(path, environ, runtime_changes, places, files, tuning_read=present_origin.tuning_read)
 
 
-def _notes_on_secrets(
-    present_values: dict[str, Any], old_values: dict[str, Any] | None, secret_fields: list[str], number: int | None
-) -> list[str]:
-    """Return a sentence for each secret that a rollback does not restore. `old_values` is None if it is not known."""
-    if old_values is None:
+def _notes_on_secrets(present: Config, old_config: Config | None, number: int | None) -> list[str]:
+    """Return a sentence for each secret that a rollback does not restore. `old_config` is None if it is not known."""
+    present_values = values_of(present)
+    if old_config is None:
         return [
-            f"{name} stays as it is now, because secrets are not written to the journal"
-            for name in secret_fields
-            if present_values.get(name) is not None
+            f"{leaf.name} stays as it is now, because secrets are not written to the journal"
+            for leaf in leaves(type(present))
+            if leaf.holds_secret and present_values.get(leaf.name) is not None
         ]
-    changed = [
-        name
-        for name in secret_fields
-        if name in present_values and not same_value(present_values[name], old_values.get(name))
+    return [
+        f"{name} has changed since version {number}, but secrets stay as they are now"
+        for name in changed_secrets(old_config, present)
+        if name in present_values
     ]
-    return [f"{name} has changed since version {number}, but secrets stay as they are now" for name in changed]

@@ -140,6 +140,13 @@ def read_config(
     return built, Origin(origin.path, origin.environ, origin.runtime, places, files, hidden, tuning_read=tuning_read)
 
 
+def place_of(name: str, places: Mapping[str, str], otherwise: str = "default") -> str:
+    """Return the source of a field, or of the nearest section around it that has one; else `otherwise`."""
+    while name and name not in places:
+        name = name.rpartition(".")[0]
+    return places.get(name, otherwise)
+
+
 def where_from(place: str) -> str:
     """Return a place as the end of a sentence: "file plant.toml" becomes "in plant.toml"."""
     kind, _, which = place.partition(" ")
@@ -264,12 +271,8 @@ class Layers:
 
     def _describe_place(self, field: str) -> str:
         """Return the end of a sentence: where a field or the section around it was set, or that it was not."""
-        places = self.merged.places
-        name = field
-        while name and name not in places:
-            name = name.rpartition(".")[0]
-        if name:
-            return where_from(places[name])
+        if place := place_of(field, self.merged.places, otherwise=""):
+            return where_from(place)
         if not field:  # the problem is about the model as a whole
             return ""
         if not has_variable(field):

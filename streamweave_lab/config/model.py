@@ -31,7 +31,7 @@ from streamweave_lab.config.fields import (
     values_of,
     without_effect,
 )
-from streamweave_lab.config.layers import Layers, Origin, read_config
+from streamweave_lab.config.layers import Layers, Origin, place_of, read_config
 from streamweave_lab.config.messages import printable
 from streamweave_lab.config.migrations import Migration
 from streamweave_lab.config.secrets import mask_secrets
@@ -352,13 +352,6 @@ def _as_text(value: object) -> str:
 def _environ(origin: Origin | None) -> Mapping[str, str]:
     """Return the environment that a configuration was read from; by default that of this process."""
     return os.environ if origin is None or origin.environ is None else origin.environ
-
-
-def place_of(name: str, places: Mapping[str, str]) -> str:
-    """Return the source of a field, or of the nearest section around it that has one; otherwise "default"."""
-    while name and name not in places:
-        name = name.rpartition(".")[0]
-    return places.get(name, "default")
 
 
 # --- Numbers that are not finite ---

@@ -28,7 +28,7 @@ from streamweave_lab.cli.options import (
     remote_run,
 )
 from streamweave_lab.cli.output import put_json, put_table, say, settings, when
-from streamweave_lab.config.model import place_of
+from streamweave_lab.config.layers import place_of
 from streamweave_lab.errors import ConfigError
 
 if TYPE_CHECKING:

@@ -25,6 +25,7 @@ from pydantic_core import PydanticKnownError
 
 from streamweave_lab.config.model import Config, live
 from streamweave_lab.graph.fields.declarations import LISTS, Declaration
+from streamweave_lab.grouping import grouped
 
 _PREFIX = "Settings_"
 _MAX_BYTES = 2**26
@@ -65,10 +66,10 @@ def _class_named(qualname: str) -> type[Config]:
     declarations = [
         Declaration(name, _decoded(default), _decoded(limits), text) for name, default, limits, text in rows
     ]
-    fields = {}
-    for name in dict.fromkeys(each.name.partition(".")[0] for each in declarations):
-        inside = [each for each in declarations if each.name.partition(".")[0] == name]
-        fields[name] = _field(inside[0]) if inside[0].name == name else _section(inside)
+    by_field = grouped((each.name.partition(".")[0], each) for each in declarations)
+    fields = {
+        name: _field(inside[0]) if inside[0].name == name else _section(inside) for name, inside in by_field.items()
+    }
     namespace = {
         "__module__": __name__,
         "__qualname__": qualname,

@@ -19,7 +19,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.fields.on_rows import condition_of, function_of
+from streamweave_lab.graph.fields.on_rows import Function, condition_of, function_of
 from streamweave_lab.graph.values.casting import TYPES
 from streamweave_lab.graph.values.comparing import member_of
 from streamweave_lab.graph.values.missing import is_missing
@@ -28,7 +28,6 @@ from streamweave_lab.showing import show
 if TYPE_CHECKING:
     from streamweave_lab.graph.fields.declarations import Declaration
 
-Function = Callable[[Any], Any]
 
 _METHODS = ("cast", "fill_null", "is_in", "is_null", "round")
 _HINT_BY_FOREIGN_METHOD = {

@@ -39,6 +39,7 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge, In, Out
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import STOP, edges_after
+from streamweave_lab.grouping import grouped
 
 _MAX_SEARCHED = 1000
 """How many entries of a container are examined at most. A larger one holds data."""
@@ -92,8 +93,8 @@ def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses]) -> None:
     for node in nodes:
         if isinstance(node, GivesTexts):
             node._uses = uses.get(node.name, NO_USES)
-        cells = [each.cells.get(node.name, {}) for each in uses.values()]
-        origins = {name: _joint([each[name] for each in cells if name in each]) for name in set().union(*cells)}
+        cells = grouped(cell for each in uses.values() for cell in each.cells.get(node.name, {}).items())
+        origins = {name: _joint(of_sources) for name, of_sources in cells.items()}
         if origins and isinstance(node, TakesSettings):
             node._with_cells = partial(with_cells, origins)
             if not settings_of(node):  # otherwise this happens with each configuration

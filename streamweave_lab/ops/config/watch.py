@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from concurrent.futures import CancelledError, Future
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, TypeVar
 
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -35,6 +35,9 @@ if TYPE_CHECKING:
     from streamweave_lab.config.diff import Plan
     from streamweave_lab.engine.base_run import BaseRun
     from streamweave_lab.engine.reports import Reloaded
+
+
+T = TypeVar("T")
 
 
 def watch_config(run: BaseRun, *, verify: Duration = 5.0) -> Watch:
@@ -173,28 +176,24 @@ class Watch:
 
     def _run_matches_files(self) -> bool:
         """Return whether the files are valid, and hold the configuration that the run has, or has rolled back."""
-        try:
-            plan = self._plan_reload()
-        except ConfigError:
-            return False
+        plan = self._plan_reload()
         rollbacks = [version for version in self._run.history if version.restores and self._has_stood_by]
         undone = [(each.field, as_json(each.old)) for version in rollbacks for each in version.changes]
-        return plan is None or all((each.field, as_json(each.new)) in undone for each in plan.changes)
+        return plan is not None and all((each.field, as_json(each.new)) in undone for each in plan.changes)
 
     def _has_become_valid(self) -> bool:
         """Return whether a refused configuration would be applied now, as when a missing secret file has appeared."""
         if not self._was_refused:
             return False
-        try:
-            plan = self._plan_reload()
-        except ConfigError:
-            return False
+        plan = self._plan_reload()
         return plan is not None and bool(plan.changes) and not plan.refused
 
     def _plan_reload(self) -> Plan | None:
-        """Return what a reload would change; None if watching ends first. Raises: ConfigError for invalid files."""
-        plan: Plan | None = self._wait_for_answer(self._run.ask("plan"))
-        return plan
+        """Return what a reload would change; None if the files are invalid, or if watching ends first."""
+        try:
+            return self._wait_for_answer(self._run.ask("plan"))
+        except ConfigError:
+            return None
 
     def _reload(self) -> None:
         report: Reloaded | None = self._wait_for_answer(self._run.ask("reload", verify=self._verify_seconds))
@@ -205,7 +204,7 @@ class Watch:
             self.files = files  # the new configuration names other files for its secrets
             self._last_read = None
 
-    def _wait_for_answer(self, future: Future[Any]) -> Any:
+    def _wait_for_answer(self, future: Future[T]) -> T | None:
         """Return the answer of the run; None if watching ends first, because a closed loop never answers."""
         while not self._stopped.is_set():
             with suppress(TimeoutError):
