@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from pathlib import Path
 
-from streamweave_lab.connector_base.output_paths import check_mode_and_limits
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.node import Node
+from streamweave_lab.showing import show
 
 _SKIP_FILE_CHECKS = ContextVar("skip_file_checks", default=False)
 
@@ -48,17 +48,11 @@ def folder_for(path: Path) -> Path:
     return Path() if path.is_absolute() else Path.cwd()
 
 
-def check_table(node: Node, columns: Mapping[str, str] | None, key: Sequence[str], mode: str) -> None:
-    """Check a sink that writes a database table. `columns` may be None, and `key` names the key columns.
-
-    Raises: GraphError if `mode` is unknown, `columns` is empty, or a name in `key` is not in `columns`.
-    """
-    check_mode_and_limits(node, mode)
-    if columns is not None:
-        if not columns:
-            raise GraphError(f"{node!r}: columns must name at least one column")
-        if unknown := [name for name in key if name not in columns]:
-            raise GraphError(f"{node!r}: key {unknown[0]!r} is not one of the columns {', '.join(columns)}")
+def check_choice(node: Node, argument: str, value: object, choices: Sequence[str]) -> None:
+    """Raise GraphError unless the value of an argument is one of the choices."""
+    if value not in choices:
+        listed = " or ".join(f'"{choice}"' for choice in choices)
+        raise GraphError(f"{node!r}: {argument} must be {listed}, not {show(value)}")
 
 
 def check_limit(node: Node, limit: int | None) -> None:

@@ -19,6 +19,7 @@ from warnings import warn
 
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.config.model import Config
+from streamweave_lab.connector_base.checks import check_choice
 from streamweave_lab.connector_base.server import S, Served, ServerArgument
 from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.connectors.formats.record_types import check_types
@@ -79,8 +80,7 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
             raise GraphError(f'{self!r}: types= needs messages with fields, and format="{format}" has none')
         if types not in (list, dict):  # any other class must have fields to convert to
             check_types(self, types)
-        if on_gap not in ("fail", "continue"):
-            raise GraphError(f'{self!r}: on_gap must be "fail" or "continue", not {show(on_gap)}')
+        check_choice(self, "on_gap", on_gap, ("fail", "continue"))
         if type(max_bytes) is not int or max_bytes < 1:
             raise GraphError(f"{self!r}: max_bytes must be a whole number above 0, not {show(max_bytes)}")
         self.format = format

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from streamweave_lab.config.model import Config
+from streamweave_lab.connector_base.checks import check_choice
 from streamweave_lab.connector_base.destination import Destination
 from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connectors.messages.formats import Format
@@ -61,8 +62,7 @@ class RedisStream(MessageSink[RedisServer]):
         # Redis's Lua scripts count in floats, which are exact only up to 2**53.
         if max_length is not None and (type(max_length) is not int or not 0 < max_length < 2**53):
             raise GraphError(f"{self!r}: max_length must be a whole number above 0, not {show(max_length)}")
-        if on_gap not in ("fail", "continue"):
-            raise GraphError(f'{self!r}: on_gap must be "fail" or "continue", not {show(on_gap)}')
+        check_choice(self, "on_gap", on_gap, ("fail", "continue"))
         self.stream = stream
         self.max_length = max_length
         self.field = field

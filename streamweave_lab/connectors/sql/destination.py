@@ -21,13 +21,14 @@ from datetime import date, datetime
 from decimal import Decimal
 from itertools import chain
 from operator import itemgetter
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Generic, TypeVar
 from uuid import UUID, uuid4
 
 from streamweave_lab.connector_base.destination import Pending, Written, begun_anew
 from streamweave_lab.connector_base.json_values import values_of, with_types
 from streamweave_lab.connector_base.lineage import GivenUp, TakenBack
 from streamweave_lab.connector_base.undoable import Undoable
+from streamweave_lab.connectors.sql.sink import TableSink
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.fields.fields import warn_of_hidden_fields
 from streamweave_lab.graph.items.item_fields import fields_of
@@ -53,22 +54,6 @@ BOOKKEEPING = {
 
 _SIMPLE_TYPES = PLAIN_TYPES | {bytes, date, datetime, Decimal, UUID}
 """The types that `rows` accepts. If it gives up, `row` converts the values again, so none may be an iterator."""
-
-
-class TableSink(Protocol):
-    """The settings that SQLiteTable and PostgresTable share."""
-
-    name: str
-    table: str
-    columns: dict[str, str] | None
-    key: tuple[str, ...]
-    mode: Any
-
-    def tell(self, event: str, message: str, level: str = "info") -> None:
-        """Report an event."""
-
-    def _has_savepoints(self) -> bool:
-        """Return whether there are savepoints to go back to, so that a journal must forget nothing."""
 
 
 def rows_message(database: object, table: str) -> str:

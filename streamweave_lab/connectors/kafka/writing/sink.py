@@ -14,6 +14,7 @@ from math import inf
 from typing import Any, Literal
 
 from streamweave_lab.config.model import Config
+from streamweave_lab.connector_base.checks import check_choice
 from streamweave_lab.connector_base.destination import Destination
 from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connectors.kafka.server import KafkaServer
@@ -104,12 +105,8 @@ class KafkaTopic(MessageSink[KafkaServer]):
                 raise GraphError(
                     f"{self!r}: {argument} must be a name of letters, digits, '.', '_' and '-', not {show(given)}"
                 )
-        if self.guarantee not in ("at least once", "effectively once"):
-            raise GraphError(
-                f'{self!r}: guarantee must be "at least once" or "effectively once", not {show(self.guarantee)}'
-            )
-        if self.on_doubt not in ("fail", "repeat"):
-            raise GraphError(f'{self!r}: on_doubt must be "fail" or "repeat", not {show(self.on_doubt)}')
+        check_choice(self, "guarantee", self.guarantee, ("at least once", "effectively once"))
+        check_choice(self, "on_doubt", self.on_doubt, ("fail", "repeat"))
 
     def destination(self) -> Destination:
         """Return the object that writes for one run. It does not connect yet."""

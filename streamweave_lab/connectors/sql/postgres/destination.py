@@ -30,13 +30,14 @@ import psycopg
 
 from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connector_base.lineage import TakenBack
-from streamweave_lab.connectors.sql.destination import BOOKKEEPING, COMMITS, REPLACED, Row, TableDestination, TableSink
+from streamweave_lab.connectors.sql.destination import BOOKKEEPING, COMMITS, REPLACED, Row, TableDestination
 from streamweave_lab.connectors.sql.postgres import cells
 from streamweave_lab.connectors.sql.postgres.fitting import fitted, loss_in
 from streamweave_lab.connectors.sql.postgres.journal import Journal
 from streamweave_lab.connectors.sql.postgres.recent_writes import RecentWrites
 from streamweave_lab.connectors.sql.postgres.rights import Needs, lacking, may_in_schema
 from streamweave_lab.connectors.sql.postgres.target import Target, look_up
+from streamweave_lab.connectors.sql.sink import TableSink
 from streamweave_lab.connectors.sql.statements import listed, on_conflict, quote
 from streamweave_lab.errors import StateError
 from streamweave_lab.showing import how_many

@@ -11,12 +11,9 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING, Literal
 
-from streamweave_lab.connector_base.checks import check_table
 from streamweave_lab.connector_base.destination import Destination
-from streamweave_lab.connector_base.destination_sink import DestinationSink
-from streamweave_lab.connector_base.json_values import with_types
 from streamweave_lab.connector_base.lineage import may_go_back, new_writer
-from streamweave_lab.connectors.sql.statements import key_columns
+from streamweave_lab.connectors.sql.sink import TableSink
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.facts import Facts
 
@@ -25,7 +22,7 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.sql.postgres.destination import PostgresDestination
 
 
-class PostgresTable(DestinationSink):
+class PostgresTable(TableSink):
     """Writes every item as a row of a PostgreSQL table, effectively once. Needs the extra `postgres`.
 
     `url` is like "postgresql://user@host/database"; see `PostgresStore` for the places where the password may be.
@@ -67,7 +64,6 @@ class PostgresTable(DestinationSink):
     if the server has never answered, or if the checkpoint is older than the last 1,000.
     """
 
-    _can_undo = True  # it defines `_undoable`
     _may_lose_rows = True
 
     def __init__(
@@ -81,15 +77,10 @@ class PostgresTable(DestinationSink):
         mode: Literal["new", "append", "replace"] | None = None,
         password: Callable[[], str] | None = None,
     ) -> None:
-        super().__init__(name)
+        super().__init__(name, table, columns, key, mode)
         with needing("PostgresTable", "postgres"):
             from streamweave_lab.state.stores.postgres.session import Session
         self._session = Session(url, patient=False, password=password)  # it fails soon if the server is away or locked
-        self.table = table
-        self.columns = None if columns is None else with_types(columns)  # SQL types by name; "" for none
-        self.key = key_columns(key)
-        self.mode = mode or ("append" if self.key else "new")
-        check_table(self, self.columns, self.key, self.mode)
 
     def __streamweave_facts__(self) -> Facts:
         return Facts(reads=(), replaces_by=self.key, by_arrival=bool(self.key))
@@ -113,10 +104,6 @@ class PostgresTable(DestinationSink):
         if self.mode == "new":
             with closing(self._make_destination()) as destination, destination.transaction() as db:
                 destination.check_mode(db)
-
-    def _adds_rows(self) -> bool:
-        """Return whether a run that is not resumed adds its rows to those of an earlier one."""
-        return self.mode == "append" and not self.key
 
     def _undoable(self, destination: PostgresDestination) -> Undoable:
         """Return the object that writes outside a cluster. `new_writer` names it, so that it can find its own rows."""

@@ -26,7 +26,8 @@ from typing import Any
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connector_base.json_values import to_jsonable
 from streamweave_lab.connector_base.lineage import TakenBack
-from streamweave_lab.connectors.sql.destination import BOOKKEEPING, COMMITS, Insert, Row, TableDestination, TableSink
+from streamweave_lab.connectors.sql.destination import BOOKKEEPING, COMMITS, Insert, Row, TableDestination
+from streamweave_lab.connectors.sql.sink import TableSink
 from streamweave_lab.connectors.sql.sqlite.checks import is_misfit, misfit_message, open_unchanged, try_columns
 from streamweave_lab.connectors.sql.sqlite.journal import Journal
 from streamweave_lab.connectors.sql.sqlite.statements import (

@@ -2,7 +2,7 @@
 
 This file has only the settings and checks. In a single process, `SQLiteUndoable` writes the rows at once, and a resume
 deletes those after its checkpoint. On the workers of a cluster, `SQLiteDestination` writes them after the checkpoint
-that contains them. The base class, `DestinationSink`, has a `_driver` that hands the rows to one of the two.
+that contains them. A base class, `DestinationSink`, has a `_driver` that hands the rows to one of the two.
 
 The private methods after `destination` override those of the base class, and the engine calls them.
 """
@@ -13,23 +13,21 @@ import os
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Literal
 
-from streamweave_lab.connector_base.checks import check_folder, check_table, folder_for
+from streamweave_lab.connector_base.checks import check_choice, check_folder, folder_for
 from streamweave_lab.connector_base.destination import Destination
-from streamweave_lab.connector_base.destination_sink import DestinationSink
-from streamweave_lab.connector_base.json_values import with_types
 from streamweave_lab.connector_base.lineage import may_go_back, new_writer
 from streamweave_lab.connector_base.output_paths import local_path
 from streamweave_lab.connectors.sql.destination import rows_message
+from streamweave_lab.connectors.sql.sink import TableSink
 from streamweave_lab.connectors.sql.sqlite.checks import check_empty, check_fits
 from streamweave_lab.connectors.sql.sqlite.destination import SQLiteDestination
 from streamweave_lab.connectors.sql.sqlite.transactions import has_uncommitted_rows
 from streamweave_lab.connectors.sql.sqlite.undoable import SQLiteUndoable
-from streamweave_lab.connectors.sql.statements import key_columns
-from streamweave_lab.errors import GraphError, StateError
+from streamweave_lab.errors import StateError
 from streamweave_lab.graph.facts import Facts
 
 
-class SQLiteTable(DestinationSink):
+class SQLiteTable(TableSink):
     """Writes every item as a row of a table, effectively once.
 
     **Items** are mappings, NamedTuples, dataclasses or pydantic models. `columns` names the fields to write, or maps
@@ -64,8 +62,6 @@ class SQLiteTable(DestinationSink):
     checkpoint is older than the last 1,000 with new rows.
     """
 
-    _can_undo = True  # it can delete rows that it has written, with the writer that `_undoable` returns
-
     def __init__(
         self,
         name: str,
@@ -77,25 +73,16 @@ class SQLiteTable(DestinationSink):
         commit: Literal["checkpoint", "batch"] = "checkpoint",
         mode: Literal["new", "append", "replace"] | None = None,
     ) -> None:
-        super().__init__(name)
+        super().__init__(name, table, columns, key, mode)
         self.path = local_path(self, path)
-        self.table = table
-        self.columns = None if columns is None else with_types(columns)  # a dict of SQL types by name
-        self.key = key_columns(key)
         self.commit = commit
-        self.mode = mode or ("append" if self.key else "new")
         self._drawn_in = folder_for(self.path)
         """The folder to which `path` is relative: the working directory when the sink was made."""
-        self._check_arguments()
+        check_choice(self, "commit", commit, ("checkpoint", "batch"))
+        check_folder(self, self.path)
 
     def __streamweave_facts__(self) -> Facts:
         return Facts(reads=(), file=self.path, replaces_by=self.key, by_arrival=bool(self.key))
-
-    def _check_arguments(self) -> None:
-        if self.commit not in ("checkpoint", "batch"):
-            raise GraphError(f'{self!r}: commit must be "checkpoint" or "batch", not {self.commit!r}')
-        check_table(self, self.columns, self.key, self.mode)
-        check_folder(self, self.path)
 
     def in_the_way(self) -> str:
         """Return why a run that is not resumed cannot write here, or ""."""
@@ -126,10 +113,6 @@ class SQLiteTable(DestinationSink):
         """
         if self.in_the_way() or (self.mode == "new" and has_uncommitted_rows(self.path, self.table)):
             raise StateError(f"{self!r}: {rows_message(self.path, self.table)}")
-
-    def _adds_rows(self) -> bool:
-        """Return whether a run that is not resumed adds its rows to those of an earlier one."""
-        return self.mode == "append" and not self.key
 
     def _undoable(self, destination: SQLiteDestination) -> SQLiteUndoable:
         """Return the writer that is used outside a cluster."""

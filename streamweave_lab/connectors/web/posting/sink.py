@@ -10,6 +10,7 @@ from importlib import import_module
 from typing import Literal
 
 from streamweave_lab.config.model import Config
+from streamweave_lab.connector_base.checks import check_choice
 from streamweave_lab.connector_base.destination import Destination
 from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connectors.messages.sink import MessageSink
@@ -53,8 +54,7 @@ class HTTPEndpoint(MessageSink[WebServer]):
         super().__init__(name, server, config=config)
         if batch is not None and (type(batch) is not int or batch < 1):
             raise GraphError(f"{self!r}: batch must be a number of items above 0, or None, not {show(batch)}")
-        if format not in ("json", "jsonl"):
-            raise GraphError(f'{self!r}: format must be "json" or "jsonl", not {show(format)}')
+        check_choice(self, "format", format, ("json", "jsonl"))
         self.batch = batch
         self.as_lines = format == "jsonl"
 

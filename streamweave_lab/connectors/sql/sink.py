@@ -1,0 +1,44 @@
+"""TableSink: the settings that SQLiteTable and PostgresTable share, and their checks."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Literal
+
+from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.json_values import with_types
+from streamweave_lab.connector_base.output_paths import check_mode_and_limits
+from streamweave_lab.connectors.sql.statements import key_columns
+from streamweave_lab.errors import GraphError
+
+
+class TableSink(DestinationSink):
+    """A sink that writes a database table. `columns` may be None, and `key` names the key columns.
+
+    Raises: GraphError if `mode` is unknown, `columns` is empty, or a name in `key` is not in `columns`.
+    """
+
+    _can_undo = True  # it can delete rows that it has written, with the writer that `_undoable` returns
+
+    def __init__(
+        self,
+        name: str,
+        table: str,
+        columns: Sequence[str] | Mapping[str, str] | None,
+        key: str | Sequence[str] | None,
+        mode: Literal["new", "append", "replace"] | None,
+    ) -> None:
+        super().__init__(name)
+        self.table = table
+        self.columns = None if columns is None else with_types(columns)  # SQL types by name; "" for none
+        self.key = key_columns(key)
+        self.mode = mode or ("append" if self.key else "new")
+        check_mode_and_limits(self, self.mode)
+        if self.columns == {}:
+            raise GraphError(f"{self!r}: columns must name at least one column")
+        if self.columns and (unknown := [each for each in self.key if each not in self.columns]):
+            raise GraphError(f"{self!r}: key {unknown[0]!r} is not one of the columns {', '.join(self.columns)}")
+
+    def _adds_rows(self) -> bool:
+        """Return whether a run that is not resumed adds its rows to those of an earlier one."""
+        return self.mode == "append" and not self.key
