@@ -122,14 +122,6 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
         """Decode each payload to an item, or to an entry for the port `error`. `origin(index)` describes a message."""
         return self._decoder.items(payloads, origin)
 
-    def _items_of_values(self, values: Sequence[Any], origin: OriginOf) -> list[Any]:
-        """Do what `_items` does, for values of JSON that are parsed already."""
-        return self._decoder.items_of_values(values, origin)
-
-    def _refused(self, raw: Any, error: Exception, origin: Origin) -> Any:
-        """Return an entry for a reader's list of items that makes `raw` leave by the port `error`."""
-        return self._decoder.refused(raw, error, origin)
-
     def _context(self, origin: Origin) -> Any:
         """Return the second argument for a `format` function that takes one."""
         return origin

@@ -196,26 +196,22 @@ class StreamReader(SplitReader):
         """
         name, position = stream.name, stream.position
         deadline = SYSTEM_CLOCK.now() + _COUNTING_SECONDS / len(self._streams)
-        if stream.counted_up_to > position.id:
-            up_to, counted = stream.counted_up_to, stream.counted
-        else:
-            up_to, counted = position.id, 0
+        if stream.counted_up_to <= position.id:
+            stream.counted_up_to, stream.counted = position.id, 0
         limit = self._source._limit_for(1)  # how many entries to ask for in one read of one stream
         while True:
-            command = ("XREAD", "COUNT", limit, "STREAMS", name, format_id(up_to))
+            command = ("XREAD", "COUNT", limit, "STREAMS", name, format_id(stream.counted_up_to))
             info, (xread_answer,) = self._query({name: [command]})[0]
             entries = _entries_in(xread_answer)
             if entries:
-                up_to = parse_id(entries[-1][0])
-                counted += len(entries)
+                stream.counted_up_to = parse_id(entries[-1][0])
+                stream.counted += len(entries)
             is_at_end = len(entries) < limit
             # If the stream begins after the position, unread entries may be gone, and the count would be too low.
             if is_at_end and info is not None and not info.begins_after(position.id):
-                stream.position = position._replace(passed=info.added - counted)
+                stream.position = position._replace(passed=info.added - stream.counted)
             if is_at_end or SYSTEM_CLOCK.now() >= deadline:
                 break
-        stream.counted_up_to = up_to
-        stream.counted = counted
 
     def _query(self, commands: Mapping[str, Sequence[Command]]) -> list[tuple[StreamInfo | None, list[Any]]]:
         """Return for each stream its info (None if it does not exist) and the answers to its commands."""

@@ -218,7 +218,7 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
         try:
             payload = field_value(fields, name)
         except ValueError as error:
-            return self._refused(as_dict(fields), ValueError(f"the message of {origin}: {error}"), origin)
+            return self._decoder.refused(as_dict(fields), ValueError(f"the message of {origin}: {error}"), origin)
         return self._items([payload], lambda _: origin)[0]
 
 

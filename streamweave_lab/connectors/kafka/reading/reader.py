@@ -102,10 +102,7 @@ class KafkaReader(SplitReader):
         # Fetch only when the buffers are empty: messages that wait for long keep the garbage collector busy.
         if not any(each.buffer for each in wanted):
             self._receive(timeout=0)
-        while True:
-            ready = [each for each in wanted if each.fetched > each.offset]
-            if ready:
-                break
+        while not (ready := [each for each in wanted if each.fetched > each.offset]):
             seconds_left = deadline - SYSTEM_CLOCK.now()
             if seconds_left <= 0:
                 break

@@ -9,7 +9,6 @@ With `group=`, the reader also commits its offsets to that consumer group, and m
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast
@@ -18,7 +17,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connector_base.splits.in_splits import part_of
 from streamweave_lab.connector_base.splits.reader import SplitReader
-from streamweave_lab.connectors.kafka.server import KafkaServer
+from streamweave_lab.connectors.kafka.server import KAFKA_NAME, KafkaServer
 from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.message import Origin, pairs_of
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource, OnGap
@@ -36,8 +35,6 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.reading.reader import KafkaReader
 
 T = TypeVar("T")
-
-_TOPIC_NAME = re.compile(r"[A-Za-z0-9._-]{1,249}")
 
 
 class Kafka(MessageSource[T, KafkaServer]):
@@ -181,18 +178,13 @@ class Kafka(MessageSource[T, KafkaServer]):
         """Return the names without repeats. Raises: GraphError."""
         is_list = isinstance(topics, Iterable) and not isinstance(topics, str | bytes)
         names: list[Any] = list(topics) if is_list else [topics]
-        if not names:
-            raise self._bad_topic_error(names)
-        for name in names:
-            if not isinstance(name, str) or not _TOPIC_NAME.fullmatch(name):
-                raise self._bad_topic_error(name)
+        for name in names or [names]:  # an empty list is reported like a bad name
+            if not isinstance(name, str) or not KAFKA_NAME.fullmatch(name):
+                raise GraphError(
+                    f'{self!r}: a topic has a name of letters, digits, ".", "_" and "-", not {show(name)}; '
+                    f"give one name, or a list of them"
+                )
         return tuple(dict.fromkeys(names))
-
-    def _bad_topic_error(self, given: object) -> GraphError:
-        return GraphError(
-            f'{self!r}: a topic has a name of letters, digits, ".", "_" and "-", not {show(given)}; '
-            f"give one name, or a list of them"
-        )
 
     def _checked_start(self, start: Any) -> Start:
         if isinstance(start, str) and start in ("earliest", "latest"):

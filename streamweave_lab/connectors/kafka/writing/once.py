@@ -44,9 +44,18 @@ class EffectivelyOnce(TopicRows):
         super().__init__(sink)
         self._is_checked = False
         self._transactions: Transactions | None = None
-        self._writer = ""
         self._process_id = uuid4().hex
         """Is stored with the count, to tell our own commits from those of another process."""
+        self._timeout_seconds = REQUEST_TIMEOUT_SECONDS
+        """For each step of a transaction. It doubles after a failure, so that a slow broker gets through in the end.
+
+        A quick commit lowers it again, so that the next outage is noticed soon.
+        """
+        self._reset_for("")
+
+    def _reset_for(self, writer: str) -> None:
+        """Forget the count of the last writer."""
+        self._writer = writer
         self._resumed: Pending | None = None
         """The rows of the checkpoint that the run has resumed from, until the first commit."""
         self._resumed_end = 0
@@ -55,11 +64,6 @@ class EffectivelyOnce(TopicRows):
         """The count that the broker has, with the rows that it has refused. Others must fence us to change it."""
         self._renew_at = -inf
         """When the count must be written again, even without rows; -inf for at once."""
-        self._timeout_seconds = REQUEST_TIMEOUT_SECONDS
-        """For each step of a transaction. It doubles after a failure, so that a slow broker gets through in the end.
-
-        A quick commit lowers it again, so that the next outage is noticed soon.
-        """
 
     def check(self) -> None:
         """Raise ServerError unless the topic can be used."""
@@ -83,11 +87,7 @@ class EffectivelyOnce(TopicRows):
         """Write the rows that the count does not cover yet. Raises: StateError if the count contradicts the run's."""
         if pending.writer != self._writer:  # another writer has another count, so start afresh
             self.close()
-            self._writer = pending.writer
-            self._resumed = None
-            self._resumed_end = 0
-            self._count = RowCount(0, {})
-            self._renew_at = -inf
+            self._reset_for(pending.writer)
         try:
             self._write(pending)
         except BaseException:

@@ -7,7 +7,6 @@ is renewed. So the sink has a timer, and asks for a checkpoint when that is due.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping
 from functools import partial
 from math import inf
@@ -17,7 +16,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.checks import check_choice
 from streamweave_lab.connector_base.destination import Destination
 from streamweave_lab.connector_base.server import ServerArgument
-from streamweave_lab.connectors.kafka.server import KafkaServer
+from streamweave_lab.connectors.kafka.server import KAFKA_NAME, KafkaServer
 from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.errors import GraphError
@@ -27,7 +26,6 @@ from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.showing import show
 
-_KAFKA_NAME = re.compile(r"[A-Za-z0-9._-]{1,249}")
 _RENEWAL_CHECK_SECONDS = 600.0
 """How often the sink checks whether the count in Kafka must be renewed."""
 
@@ -101,7 +99,7 @@ class KafkaTopic(MessageSink[KafkaServer]):
 
     def _check_arguments(self) -> None:
         for argument, given in (("topic", self.topic), ("prefix", self.prefix)):
-            if not isinstance(given, str) or not _KAFKA_NAME.fullmatch(given):
+            if not isinstance(given, str) or not KAFKA_NAME.fullmatch(given):
                 raise GraphError(
                     f"{self!r}: {argument} must be a name of letters, digits, '.', '_' and '-', not {show(given)}"
                 )

@@ -60,7 +60,6 @@ class NewRows:
         self._saved_cursor = saved_cursor
         self._saved_counts = saved_counts
         self._highest_cursor = saved_cursor
-        self._has_cursor_risen = False
         # The rows of this poll, in three kinds:
         self._counts_at_highest: DigestCounts = {}
         self._counts_at_saved_cursor: DigestCounts = {}
@@ -77,7 +76,7 @@ class NewRows:
     def result(self) -> tuple[Any, DigestCounts, dict[str, Any] | None]:
         """Return the three values to save for the next poll. All pages must be read, as any may have older rows."""
         recent = self.recent.result(self._highest_cursor)
-        if self._has_cursor_risen:
+        if self._counts_at_highest:  # the cursor has risen
             return self._highest_cursor, self._counts_at_highest | self._counts_of_failed, recent
         # Without a cursor, keeping the digests of earlier polls would let them grow for ever.
         counts = {} if self._pick_cursor is None else dict(self._saved_counts)
@@ -106,7 +105,6 @@ class NewRows:
 
         if versus_highest > 0:
             self._highest_cursor = cursor
-            self._has_cursor_risen = True
             self._counts_at_highest = {}
         if versus_highest >= 0:
             self._counts_at_highest[digest] = self._counts_at_highest.get(digest, 0) + 1

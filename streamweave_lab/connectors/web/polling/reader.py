@@ -222,15 +222,18 @@ class PollReader(SplitReader):
 
         # The source converts the good rows together, by its types= and envelope=. Then the bad ones are put between.
         good_rows = [row for row in rows if row.error is None]
-        items = iter(source._items_of_values([row.value for row in good_rows], lambda index: origin(good_rows[index])))
+        items = iter(
+            source._decoder.items_of_values([row.value for row in good_rows], lambda index: origin(good_rows[index]))
+        )
         return [
-            next(items) if row.error is None else source._refused(row.value, row.error, origin(row)) for row in rows
+            next(items) if row.error is None else source._decoder.refused(row.value, row.error, origin(row))
+            for row in rows
         ]
 
     def _failed_page(self, raw: Any, poll: Poll, why: object, items_before: Sequence[Any] = ()) -> list[Any]:
         """Abandon the poll, and return items that end with the page itself, as an item for the port `error`."""
         server = self._source.server
         error = ValueError(f"page {poll.pages.number} of {server}: {server.hide(str(why))}; {_POLL_ABANDONED}")
-        refused_page = self._source._refused(raw, error, Origin(str(server)))
+        refused_page = self._source._decoder.refused(raw, error, Origin(str(server)))
         poll.has_failed = True
         return [*items_before, refused_page]

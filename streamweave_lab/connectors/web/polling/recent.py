@@ -176,7 +176,6 @@ class RecentRows(Generic[R]):
         """Return the newest groups, as many as the limits allow, and raise the floor above the others."""
         kept: dict[Any, Group] = {}
         row_count = 0
-        lowest_kept = None
         for cursor in sorted(groups, key=cmp_to_key(compare_cursors), reverse=True):
             if compare_cursors(cursor, self._new_floor) < 0:
                 break
@@ -184,10 +183,9 @@ class RecentRows(Generic[R]):
             is_still_served = compare_cursors(cursor, self._lowest_cursor) >= 0
             limit = MAX_ROWS if is_still_served else _SPARE_ROWS
             if kept and row_count > limit:
-                self._new_floor = lowest_kept
+                self._new_floor = next(reversed(kept))  # the lowest cursor that is kept
                 break
             kept[cursor] = groups[cursor]
-            lowest_kept = cursor
         return kept
 
 

@@ -59,7 +59,11 @@ class PostDestination:
         self._sink = sink
         self._client: WebClient | None = None
         self._max_request_bytes = _MAX_REQUEST_BYTES
-        self._writer = ""
+        self._reset_for("")
+
+    def _reset_for(self, writer: str) -> None:
+        """Forget the rows of the last writer."""
+        self._writer = writer
         """Identifies the run whose rows are counted here. The rows of another run count from 0 again."""
         self._server_busy_until = -inf
         """Until when the server may work on an earlier attempt of the first open request; -inf if not."""
@@ -106,13 +110,6 @@ class PostDestination:
         """Release the connection."""
         if self._client is not None:
             self._client.close()
-
-    def _reset_for(self, writer: str) -> None:
-        self._writer = writer
-        self._first_unanswered = 0
-        self._server_busy_until = -inf
-        self._open_requests = deque()
-        self._refused = {}
 
     def _has_open_row_before(self, number: int) -> bool:
         if not self._open_requests:

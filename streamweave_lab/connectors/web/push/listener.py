@@ -279,7 +279,7 @@ class _InboxReader(SplitReader):
             if each.is_too_large:
                 problem = f"it is too large; raise max_bytes={source.max_bytes:_} to read it"
                 error = ValueError(f"the message of {origin(index)}: {problem}")
-                items[index] = source._refused(each.payload, error, origin(index))
+                items[index] = source._decoder.refused(each.payload, error, origin(index))
         return Chunk(
             _SPLIT,
             items,
