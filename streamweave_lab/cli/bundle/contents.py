@@ -74,7 +74,8 @@ def bundle_of(
     if Path.cwd() != folder:
         raise LoadError(f"{spec} changes into the folder {Path.cwd()}, which a service lacks; put it into the paths")
 
-    uses.add_graph(graph, config, app_text(target, kind, Secrets()))
+    with blame_user_code(target.spec):
+        uses.add_graph(graph, config, app_text(target, kind, Secrets()))
     uses.folders -= {Path(name) for name in (graph.name, *graph.nodes)}  # the bundle often has the graph's name
     texts = [(name, value) for name, value in vars(target.module).items() if isinstance(value, str | SecretStr)]
     secrets = known_secrets([*uses.settings, *texts, *((name, os.environ.get(name)) for name in uses.variables)])

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import glob
 import os
+import re
 import sqlite3
 from collections.abc import Collection
 from contextlib import closing
@@ -40,7 +41,8 @@ def data_files(
         for name, each in uses.modules.items()
         if each.file
     ]
-    roots = sorted((root for root in (Path.cwd(), *tops) if f"{root}/" not in text), reverse=True)
+    spelt_out = re.sub(r"""[\\"']+""", "/", text)  # each folder then ends with a slash, also on Windows
+    roots = sorted((root for root in (Path.cwd(), *tops) if f"{root.as_posix()}/" not in spelt_out), reverse=True)
     data = {file.as_posix(): _content(file) for place in included for file in files_at(place)}
     for place, who in uses.read.items():
         root = next((each for each in roots if place.is_relative_to(each)), None)

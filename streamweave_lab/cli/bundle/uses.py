@@ -35,6 +35,7 @@ _OF_EACH_MACHINE = frozenset(("HOME", "HOSTNAME", "LANG", "PATH", "PWD", "PYTHON
 _SYSTEM_FOLDERS = ("/dev", "/proc", "/sys", "/usr/lib", "/usr/share", "/etc/localtime", str(PACKAGE_FOLDER))
 _OWN_READERS = ("linecache", "tempfile", "streamweave_lab.cli.load_graph")
 """Modules that open files for themselves, and not for the code that has called them."""
+_OF_POSTGRES = re.compile(r"PG(HOST|PORT|DATABASE|USER|PASSWORD|PASSFILE|SERVICE|SSL\w+)")
 _VARIABLE = re.compile(r"(?:\w+\.)?(?:environ\[|environ\.get\(|getenv\()'(\w+)'")
 
 
@@ -68,12 +69,14 @@ class Uses:
         """Add what a graph and its settings name. `code` is the text of the module or notebook that has made it."""
         imported = {*imports_of_file(code.encode(), ""), type(config).__module__}
         self.modules = read_user_modules(self.imports | imported)
-        self._add_code(code, Path())
+        self._add_code(code, Path("app.py"))
         for name, module in self.modules.items():
             if module.text and module.file:
                 imported.update(imports_of_file(module.text, name if module.folders else name.rpartition(".")[0]))
-                self._add_code(module.text, Path(module.file).parent)
+                self._add_code(module.text, Path(module.file))
         self.imports = {name.partition(".")[0] for name in imported} - self.modules.keys() - sys.stdlib_module_names
+        if "postgres" in self.extras:  # its client library reads these in C
+            self.variables |= dict.fromkeys(filter(_OF_POSTGRES.fullmatch, os.environ), True)
         self.settings += values_of(config).items() if config else ()
         for node in graph:
             places = facts_of(node).inputs()
@@ -106,11 +109,11 @@ class Uses:
         elif isinstance(value, str | Path):
             self.folders.add(Path(value))
 
-    def _add_code(self, code: str | bytes, folder: Path) -> None:
+    def _add_code(self, code: str | bytes, file: Path) -> None:
         """Add the variables and existing files that code names. A function may use them only when items flow."""
-        for node in ast.walk(ast.parse(code)):
+        for node in ast.walk(ast.parse(code, file)):
             if isinstance(node, ast.Constant) and isinstance(node.value, str):
-                for path in filter(_names_a_file, (Path(node.value), folder / node.value)):
+                for path in filter(_names_a_file, (Path(node.value), file.parent / node.value)):
                     if path not in self.changed:
                         self.read.setdefault(path, "the code")
                 if not _names_a_file(node.value):
@@ -126,7 +129,7 @@ def watching(uses: Uses) -> Iterator[None]:
 
     class Watched(plain):  # type: ignore[misc]
         def __getitem__(self, name: str) -> Any:
-            is_set = self.encodekey(name) in self._data
+            is_set = name in list(self)  # `name in self` would call this method
             owner = _owner_of_caller()
             if owner is Owner.USER or (owner is Owner.THIRD_PARTY and is_set and is_secret_name(name)):
                 uses.add_variable(name, is_required=is_set and owner is Owner.USER)

@@ -150,12 +150,18 @@ def test_a_script_that_starts_its_graph_is_not_run_and_its_options_are_named(tmp
     assert not (tmp_path / "out.jsonl").exists()
 
 
+def test_the_variables_of_postgresql_are_named(tmp_path):
+    save(tmp_path, "sw.Graph('shop', sw.Replay('r', []) >> c.PostgresTable('t', 'postgresql://127.0.0.1:9/a', 't'))")
+    assert "variable PGPASSWORD" in typed(tmp_path, BUNDLE, PGPASSWORD="hush-1")
+    assert "psycopg-binary==" in (tmp_path / "shop" / "requirements.txt").read_text()
+
+
 def test_each_file_goes_along_or_is_named(tmp_path):
     home = tmp_path / "home"
     names = ("plain.txt", "token.txt", "../above.txt", "full.txt", "live.log", "large.txt", "by-name/1.txt", "out/old")
     code = f"""
         from pathlib import Path
-        names = ["plain", "token", "../above", "{home}/full"]
+        names = ["plain", "token", "../above", "{home}" + "/full"]
         texts = [Path(name + ".txt").read_text() for name in names]
         old = Path("out/old")
         old.unlink(missing_ok=True)

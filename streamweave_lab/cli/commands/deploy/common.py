@@ -18,7 +18,7 @@ import click
 from streamweave_lab.cli.bundle.data import files_at
 from streamweave_lab.cli.bundle.folder import CONFIG, MANIFEST, TARGET, Manifest, read_manifest, working_in
 from streamweave_lab.cli.bundle.uses import Uses, watching
-from streamweave_lab.cli.load_graph import load
+from streamweave_lab.cli.load_graph import blame_user_code, load
 from streamweave_lab.cli.options import Seconds, WholeSeconds, chosen_on_term, on_term_option, stacked
 from streamweave_lab.cli.output import say
 from streamweave_lab.config.fields import leaves
@@ -152,7 +152,8 @@ def load_deployment(target: str, options: Mapping[str, Any], *, pre_stop: int) -
             graph = loaded.graph(config)
         if config and (problems := misfits(graph, config)):
             raise ConfigError(str(path or target), problems)
-        uses.add_graph(graph, config, loaded.source)
+        with blame_user_code(loaded.spec):
+            uses.add_graph(graph, config, loaded.source)
         inputs = {place: who for place, who in uses.read.items() if not absolute or not _is_in(absolute, place, uses)}
     deployment = deployment_of(
         graph,
