@@ -92,8 +92,10 @@ def _open_in_lab(folder: Path, *, fresh: bool, browser: bool, port: int | None) 
             f"--fresh replaces it",
             err=True,
         )
-    # If Jupyter's server cannot start, it prints why and exits with a code of its own.
-    open_lab(copy.path, run=not copy.changed, browser=browser, port=port)
+    try:
+        open_lab(copy.path, run=not copy.changed, browser=browser, port=port)
+    except SystemExit as ended:  # Jupyter's server has printed why; its own exit would be blamed on the user's code
+        sys.exit(ended.code)
     return Exit.DRAINED  # 0, success
 
 
