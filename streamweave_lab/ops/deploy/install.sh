@@ -127,13 +127,12 @@ check_files() {
             problem "the user $user cannot reach $path; move it to /opt, or deploy a folder that 'streamweave-lab bundle' has written"
         fi
     done
-    for path in $mounts; do
-        [ -e "$path" ] || problem "$path is missing, and the service would not see it if it came later; create it"
-    done
     for path in $inputs; do
-        if [ ! -e "$path" ]; then
-            say "note: $path does not exist yet"
-        elif [ "${path#"$state"/}" = "$path" ] && ! as_service -E "FILE=$path" sh -c 'test -r "$FILE"'; then
+        if [ "${path#"$state"/}" != "$path" ]; then # the service itself may write it
+            [ -e "$path" ] || say "note: $path does not exist yet"
+        elif [ ! -e "$path" ]; then
+            problem "$path is missing, and the graph reads it; put it there"
+        elif ! as_service -E "FILE=$path" sh -c 'test -r "$FILE"'; then
             case $(stat -Lc '%G %A' "$path") in
                 root\ * | *\ ????-*) remedy="sudo chgrp -RH $user '$path' && sudo chmod -R g+rX '$path'" ;;
                 *) remedy="sudo usermod -aG $(stat -Lc %G "$path") $user" ;; # other programs may read it by that group

@@ -36,7 +36,6 @@ def with_installer(options: Systemd, folder: Path) -> dict[str, str]:
         "variables": "\n".join(name for name, is_required in deployment.variables.items() if is_required),
         "program_files": "\n".join(map(str, options.needed_files)),
         "inputs": "\n".join(map(str, options.inputs)),
-        "mounts": "\n".join(map(str, options.mounts)),
         "view": "\n".join(options.view),
         "results": "\n".join(str(file) for file in sink_files if options.state in file.parents),
     }

@@ -130,6 +130,8 @@ class Systemd:
             yield f"systemd {self.version}: must be {_OLDEST_VERSION} or newer, to restrict the service"
         if self.watchdog < 0:
             yield f"watchdog {self.watchdog}: must be 0 seconds or more"
+        if self.workers and deployment.bundle and "cluster" not in deployment.extras:
+            yield "--workers: the bundle lacks the libraries; run `streamweave-lab bundle` again with --extra cluster"
         if self.shards and not self.workers:
             yield "--shards: needs --workers; add it, or leave this option out"
 
@@ -218,7 +220,10 @@ def unit(options: Systemd) -> str:
         ],
         [
             "[Service]",
-            *_user_lines(options),
+            f"User={options.user}",
+            "# install.sh adds this user and leaves out DynamicUser=, so that others can read the results.",
+            "DynamicUser=yes",
+            f"StateDirectory=streamweave/{options.deployment.name}",
             *_secret_lines(options),
             *_command_lines(options),
             *_timeout_lines(options),
@@ -229,15 +234,6 @@ def unit(options: Systemd) -> str:
         ["[Install]", "WantedBy=multi-user.target"],
     ]
     return "\n\n".join("\n".join(lines) for lines in sections) + "\n"
-
-
-def _user_lines(options: Systemd) -> list[str]:
-    return [
-        f"User={options.user}",
-        "# install.sh adds this user and leaves out DynamicUser=, so that others can read the results.",
-        "DynamicUser=yes",
-        f"StateDirectory=streamweave/{options.deployment.name}",
-    ]
 
 
 def _secret_lines(options: Systemd) -> list[str]:

@@ -226,6 +226,13 @@ def test_the_user_has_a_valid_name_that_the_system_does_not_use(asked, name):
     assert re.fullmatch(r"sw-[\w-]{1,28}", user)
 
 
+def test_workers_need_a_bundle_with_their_libraries(asked, tmp_path):
+    bundled = replace(asked.deployment, bundle=tmp_path)
+    with pytest.raises(ConfigError, match="--extra cluster"):
+        replace(asked, deployment=bundled, workers=2)
+    assert "--workers 2" in unit(replace(asked, deployment=replace(bundled, extras=("cluster",)), workers=2))
+
+
 def reading(asked, path):
     return replace(asked, deployment=replace(asked.deployment, inputs={Path(path): "the source log"}))
 

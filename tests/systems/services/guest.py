@@ -150,7 +150,9 @@ class Guest(ServerProcess):
 
     def provide_wheels(self, bundle: Path) -> None:
         """Let every pip in the guest find what the bundle pins, in /wheels."""
-        self.copy(*wheels(bundle), into="/wheels")
+        present = self.attempt("ls /wheels").stdout.split()
+        if missing := [wheel for wheel in wheels(bundle) if wheel.name not in present]:
+            self.copy(*missing, into="/wheels")
         self.write("/etc/pip.conf", _PIP_CONF)
 
     def forward_to_host(self, port: int) -> None:

@@ -15,7 +15,7 @@ from time import monotonic, sleep
 import nbformat
 import pytest
 
-from tests.systems.services.guest import USER, Guest, compiled
+from tests.systems.services.guest import PYTHON, USER, Guest, compiled, wheels
 
 pytestmark = [
     pytest.mark.long,
@@ -157,7 +157,7 @@ class Shop:
         return self.guest.run(f"REDISCLI_AUTH={self.password} redis-cli {words}").strip()
 
     def start_redis(self):
-        options = f"--bind 127.0.0.1 --dir /srv --appendonly yes --requirepass {self.password}"
+        options = f"--bind 127.0.0.1 --hz 1 --dir /srv --appendonly yes --requirepass {self.password}"
         self.guest.run(f"systemd-run --collect --unit broker -p Type=notify redis-server --supervised auto {options}")
 
     def sell(self):
@@ -284,6 +284,12 @@ class Shop:
         self.works()
 
 
+@pytest.fixture(autouse=True)
+def stopped_afterwards(guest):
+    yield
+    guest.attempt("systemctl stop users broker sensors till kiosk")
+
+
 def test_a_notebook_becomes_a_service_whose_results_no_step_of_its_life_changes(guest, tmp_path):
     shop = Shop(guest, tmp_path)
     shop.is_installed_once_nothing_is_missing()
@@ -298,7 +304,7 @@ def test_a_notebook_becomes_a_service_whose_results_no_step_of_its_life_changes(
     shop.is_left_alone_if_pip_fails()
     shop.says_why_a_start_fails_and_how_to_go_back()
     shop.goes_back_to_the_first_bundle_with_a_new_configuration()
-    assert "-password" not in guest.run("systemctl stop users broker; journalctl -u users")
+    assert "-password" not in guest.run("journalctl -u users")
 
 
 def test_the_example_of_the_readme_is_installed_and_runs_to_its_end(guest, tmp_path):
@@ -311,8 +317,16 @@ def test_the_example_of_the_readme_is_installed_and_runs_to_its_end(guest, tmp_p
 @pytest.fixture(scope="module")
 def by_hand(guest, tmp_path_factory):
     """Install the package without the script, and return the options of `deploy systemd` for that."""
-    ship(guest, tmp_path_factory.mktemp("by_hand") / "libraries", TILL.format(name="till", sales="/srv/sales.jsonl"))
-    guest.run(f"python3 -m venv /opt/venv; cd {HOME}/libraries; /opt/venv/bin/pip install -q -r requirements.txt")
+    bundle = tmp_path_factory.mktemp("by_hand") / "libraries"
+    ship(guest, bundle, TILL.format(name="till", sales="/srv/sales.jsonl"))
+    # Under emulation, pip would take minutes for this.
+    site = f"/opt/venv/lib/python{PYTHON}/site-packages"
+    unpack = f"for wheel in {' '.join(wheel.name for wheel in wheels(bundle))} {HOME}/libraries/wheels/*"
+    guest.run(
+        f"python3 -m venv --without-pip /opt/venv; cd /wheels; {unpack}; do busybox unzip -qod {site} $wheel; done"
+    )
+    script = Path(sys.executable).with_name("streamweave-lab").read_text()
+    guest.run("install /dev/stdin /opt/venv/bin/streamweave-lab", stdin=f"#!/opt/venv/bin/python\n{script}")
     return "--executable /opt/venv/bin/streamweave-lab --systemd-version 257"
 
 
@@ -328,7 +342,7 @@ def test_a_service_of_an_earlier_release_keeps_its_state_and_token_there_and_bac
     install = lab(tmp_path, f"{deploy} /opt --to new")
     guest.copy(tmp_path / "earlier", tmp_path / "till.py", into="/opt")
     guest.copy(tmp_path / "old", tmp_path / "new", into=HOME, user=USER)
-    guest.run("install -D -m 600 <(echo the-earlier-token-0123) /etc/streamweave/till/token")
+    guest.run("touch /srv/sales.jsonl; install -D -m 600 <(echo the-earlier-token-0123) /etc/streamweave/till/token")
     sales = Sales(guest, "/srv/sales.jsonl", "/var/lib/streamweave/till/sums.jsonl")
 
     only_unit = "sudo cp {}/till.service /etc/systemd/system; sudo systemctl daemon-reload; sudo systemctl restart till"
@@ -336,15 +350,15 @@ def test_a_service_of_an_earlier_release_keeps_its_state_and_token_there_and_bac
     as_root = "sudo systemctl stop till; sudo chown -R root: /var/lib/streamweave/till/checkpoints"
     for script, reader in [
         (only_unit.format("old"), "root"),
-        (f"{only_unit.format('new')}; sudo systemctl reload till", "root"),
-        (f"{as_root}; sudo {chown}; {only_unit.format('old')}", "root"),
         (install, USER),
         (only_unit.format("old"), "root"),
+        (f"{as_root}; sudo {chown}; {only_unit.format('new')}; sudo systemctl reload till", "root"),
     ]:
         guest.run(script, user=USER)
         sales.sell()
         sales.check(reader)
-    assert guest.run("systemctl stop till; cat /etc/streamweave/till/token") == "the-earlier-token-0123\n"
+    assert len(re.findall("run.started.*from checkpoint", guest.run("journalctl -u till"))) == 3
+    assert guest.run("cat /etc/streamweave/till/token") == "the-earlier-token-0123\n"
 
 
 def test_a_module_follows_a_temporary_file_and_takes_nothing_of_another_unit(guest, by_hand, tmp_path):
@@ -356,7 +370,7 @@ def test_a_module_follows_a_temporary_file_and_takes_nothing_of_another_unit(gue
         guest.copy(tmp_path / "unit", into=HOME, user=USER)
         return command
 
-    guest.run("mkdir /tmp/kiosk")
+    guest.run("mkdir /tmp/kiosk; touch /tmp/kiosk/sales.jsonl")
     assert f"cannot reach {HOME}" in refusal(guest, deployed(f"--working-directory {HOME}"))
     guest.run(deployed("--working-directory /opt --sqlite"), user=USER)
     sales = Sales(guest, "/tmp/kiosk/sales.jsonl", "/var/lib/streamweave/kiosk/sums.jsonl")
@@ -367,4 +381,3 @@ def test_a_module_follows_a_temporary_file_and_takes_nothing_of_another_unit(gue
     said = refusal(guest, deployed("--working-directory /opt --name redis-server"))
     assert "another unit named redis-server.service" in said
     assert "kiosk.service uses the port 9467" in said
-    guest.run("systemctl stop kiosk")
