@@ -52,7 +52,7 @@ def test_the_commands_for_one_start_with_another_option_add_it_to_the_unit(own, 
 
 
 def test_the_patch_for_one_start_with_another_option_adds_an_argument_to_the_pod(own):
-    (block,) = [block for block in blocks("sh") if "kubectl patch" in block]
+    (block,) = [block for block in blocks("sh") if "kubectl patch statefulset" in block]
     ((operation,),) = (yaml.safe_load(text) for text in re.findall("-p '(.*)'", block))
     written = yaml.safe_load(manifests(Kubernetes(own, "registry.example/flights:1.4.0"))["statefulset.yaml"])
     place = written

@@ -11,6 +11,7 @@ PostgreSQL database that keeps the graph's state.
 from __future__ import annotations
 
 from dataclasses import replace
+from math import ceil
 from typing import Any
 
 from streamweave_lab.ops.deploy.kubernetes.pod import (
@@ -137,6 +138,7 @@ def _dask_pod(options: PodOptions, arguments: list[str], environment: list[dict[
     dask_container = container(options, "dask", ["python"], arguments, environment, folders)
     dask_container |= {
         "ports": [{"name": "http", "containerPort": _HEALTH_PORT}],
+        "startupProbe": probe("/health", period=5, failures=ceil(options.startup / 5), timeout=5),
         "livenessProbe": probe("/health", period=10, failures=6, timeout=5),  # a busy Dask answers late
         "readinessProbe": probe("/health", period=5, failures=3, timeout=5),
     }

@@ -23,6 +23,7 @@ def install_script(options: Kubernetes, folder: Path) -> str:
         "namespace": options.namespace,
         "kind": "job" if options.job else "statefulset",
         "has_workers": options.cluster is not None,
+        "ends": deployment.ends,
         "image": options.image,
         "port": deployment.port,
         "files": " ".join(sorted(manifests(options))),

@@ -176,6 +176,7 @@ install_cluster() {
     if [ -n "$policy" ]; then
         echo "Ending the run first, because it needs its workers for that."
         $kubectl scale "statefulset/$name" --replicas=0
+        $kubectl delete pods -l "$pods" --wait=false --ignore-not-found  # OrderedReady would keep unready pods
         wait_until has_no_pods
     fi
     install_stateful_set "deployment/$name-scheduler" "deployment/$name-worker"
@@ -193,7 +194,7 @@ install_job() {
 give_up() {
     $kubectl get pods -l "app.kubernetes.io/name=$name" >&2 || true
     $kubectl logs -l "$pods" --tail=20 >&2 || true
-    fail "$1" "This says more: $kubectl describe pods -l $pods" "Correct it, and run this script again."
+    fail "$1" "This says more: $kubectl describe pods -l $pods" "Then install a correction, or the earlier version."
 }
 
 wait_until() {
@@ -210,18 +211,23 @@ has_no_pods() {
 
 # `kubectl rollout status` would wait on for a pod that cannot start.
 is_rolled_out() {
-    set -- $(field "statefulset/$name" '.metadata.generation} {.status.observedGeneration} {.spec.replicas} {.status.updateRevision')
-    [ $# = 4 ] && [ "$1" = "$2" ] || return 1
-    states=$($kubectl get pods -l "$pods,controller-revision-hash=$4" -o 'jsonpath={range .items[*]}{.metadata.deletionTimestamp}ready={.status.conditions[?(@.type=="Ready")].status} exit={.status.containerStatuses[0].lastState.terminated.exitCode}{"\n"}{end}')
+    fields='{.metadata.generation} {.status.observedGeneration} {.spec.replicas} {.status.updateRevision}'
+    set -- $($kubectl get "statefulset/$name" -o "jsonpath=$fields")
+    generation=${1-} observed=${2-} replicas=${3-} revision=${4-}
+    [ -n "$revision" ] && [ "$observed" = "$generation" ] || return 1
+    # Each new pod gets a line. It begins with "ready=" unless the pod is being deleted.
+    line='{.metadata.deletionTimestamp}ready={.status.conditions[?(@.type=="Ready")].status}'
+    line=$line' exit={.status.containerStatuses[0].lastState.terminated.exitCode}{"\n"}'
+    states=$($kubectl get pods -l "$pods,controller-revision-hash=$revision" -o "jsonpath={range .items[*]}$line{end}")
     case $(echo "$states" | sed -n 's/^ready=False exit=//p' | tail -n 1) in
-        0) give_up "The graph has finished, and a StatefulSet starts it again and again. Give \`deploy\` --job." ;;
+        0) [ -z "$ends" ] || give_up "The run has ended, and a StatefulSet starts it again. Give \`deploy\` --job." ;;
         2 | 78) give_up "$name cannot start with this code and configuration." ;;
     esac
-    [ "$(echo "$states" | grep -c '^ready=True')" = "$3" ]
+    [ "$(echo "$states" | grep -c '^ready=True')" = "$replicas" ]
 }
 
 job_has_started() {
-    case $(field "job/$name" '.status.ready} {.status.conditions[?(@.status=="True")].type') in
+    case $($kubectl get "job/$name" -o 'jsonpath={.status.ready} {.status.conditions[?(@.status=="True")].type}') in
         *Failed*) give_up "The Job $name has failed." ;;
         *Complete*)
             echo "The Job $name has finished. Its log: $kubectl logs job/$name"

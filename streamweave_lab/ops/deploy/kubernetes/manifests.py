@@ -155,7 +155,13 @@ def _stateful_set_files(options: Kubernetes) -> dict[str, str]:
                 "maxUnavailable 0, no machine that runs it could be drained.",
             ],
         ),
-        "statefulset.yaml": to_yaml(_stateful_set(options), [_grace_comment(options)]),
+        "statefulset.yaml": to_yaml(
+            _stateful_set(options),
+            [
+                _grace_comment(options),
+                "`kubectl apply` cannot change podManagementPolicy. install.sh replaces a set that has another.",
+            ],
+        ),
     }
 
 
