@@ -311,7 +311,8 @@ def test_the_example_of_the_readme_is_installed_and_runs_to_its_end(guest, tmp_p
     example = re.search("```python\n(.*?)```", (REPOSITORY / "README.md").read_text(), re.DOTALL)[1]
     install = ship(guest, tmp_path / "sensors", example, "--port 9465")
     for _ in range(2):
-        assert "has read all its input" in guest.run(install, user=USER)
+        guest.run(install, user=USER)
+        until(lambda: guest.run("systemctl show -P ActiveState sensors"), "inactive\n")  # not "failed"
 
 
 @pytest.fixture(scope="module")
