@@ -216,11 +216,13 @@ class Events:
         actor = ACTING.get()
         if self.replaced_by and event in _END_EVENTS:
             message = f"{self.replaced_by}; {message}"
+        if self._secrets.any:
+            message = self._secrets.hide(message)
         entry = EventStatus(
             at=self._clock.wall(),
             event=event,
             level=level,
-            message=self._secrets.hide(message),
+            message=message,
             cause=cause,
             node=node,
             port=port,
