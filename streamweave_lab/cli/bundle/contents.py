@@ -35,18 +35,7 @@ from streamweave_lab.installation import PACKAGE
 from streamweave_lab.ops.deploy.config_file import placeholder_secrets
 from streamweave_lab.ops.deploy.deployment import endless_collects
 
-_DOCKERFILE = """\
-FROM python:{python}-slim
-WORKDIR /app
-COPY requirements.txt ./
-COPY wheels wheels
-RUN pip install --no-cache-dir -r requirements.txt
-COPY . .
-RUN chmod -R a+rX /app && install -d -o 10001 /var/lib/streamweave
-ENV PYTHONPATH=/app PYTHONUNBUFFERED=1
-USER 10001
-CMD {command}
-"""
+_DOCKERFILE = Path(__file__).with_name("Dockerfile.template").read_text(encoding="utf-8")
 _DOCKERIGNORE = "**/.*\n**/*.new\n**/__pycache__\nkubernetes\nsystemd\ntoken\nvenv\n"
 _EXTRA_BY_SUFFIX = {".zst": "files", ".xlsx": "tables", ".parquet": "tables"}
 _IN_CONTAINER = "--work-in /var/lib/streamweave/files --checkpoint /var/lib/streamweave/checkpoints --on-term suspend"

@@ -1,7 +1,7 @@
 """Pin the packages that a graph needs to the versions that are installed here, for a service on Linux.
 
-These are the packages that the user's code imports, this package with some extras, and all that they require. A
-library's optional requirement counts if it has been imported, as pandas imports openpyxl to read a workbook.
+These are the packages that the user's code imports, this package with some extras, and all that they require. Of a
+library that the user calls, an optional requirement counts if it was imported, as pandas imports openpyxl for a sheet.
 """
 
 from __future__ import annotations
@@ -37,10 +37,11 @@ def requirement_files(imports: Collection[str], extras: Collection[str], warning
     ]
     own = f"[{','.join(sorted(extras))}]"
     needed = [Requirement(PACKAGE + own), *(Requirement(name) for each in imports for name in providers.get(each, ()))]
+    called = {canonicalize_name(each.name) for each in needed[1:]} | {"fsspec"}  # it loads a package for s3://
     for requirement in needed:  # it grows meanwhile
         name = canonicalize_name(requirement.name)
         if package := installed.get(name):
-            required = _required_by(package, requirement.extras, () if name == _OWN else loaded)
+            required = _required_by(package, requirement.extras, loaded if name in called else ())
             needed += [each for each in required if each not in needed]
     files, lines = {}, []
     for name in sorted({canonicalize_name(each.name) for each in needed}):

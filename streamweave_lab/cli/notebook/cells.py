@@ -23,7 +23,7 @@ EXCLUDE = "service-exclude"
 """The tag of a cell that is left out without a warning."""
 
 _MAGIC = re.compile(r"(\s*)(([\w.,\s]+=\s*)?[%!?].*|[\w.\[\]'\"]+\?{1,2}\s*|(pip|conda|cd|ls) [^=]*)")
-"""A line such as `%env A=1`, `files = !ls`, `name?` or `pip install x`. Group 1 is its indentation."""
+"""A line such as `%env A=1`, `files = !ls`, `name?` or `cd data`. Group 1 is its indentation."""
 _WRAPPER = re.compile(r"^(\s*)(%time +|%%(time|capture)\b.*)")
 """A magic that runs the Python after it once, as if it were not there."""
 

@@ -156,6 +156,13 @@ def test_the_variables_of_postgresql_are_named(tmp_path):
     assert "psycopg-binary==" in (tmp_path / "shop" / "requirements.txt").read_text()
 
 
+def test_a_connector_brings_its_library_and_none_of_its_optional_ones(tmp_path):
+    save(tmp_path, graph_of("str", "c.Redis('r', 'redis://127.0.0.1:9', 's')"))
+    typed(tmp_path, BUNDLE)
+    pinned = (tmp_path / "shop" / "requirements.txt").read_text()
+    assert [name for name in ("hiredis", "opentelemetry", "jupyter", "numpy") if name in pinned] == ["hiredis"]
+
+
 def test_each_file_goes_along_or_is_named(tmp_path):
     home = tmp_path / "home"
     names = ("plain.txt", "token.txt", "../above.txt", "full.txt", "live.log", "large.txt", "by-name/1.txt", "out/old")
