@@ -34,6 +34,7 @@ NOT_COMPARED = {
     "test_a_full_delay_makes_its_sender_wait_and_the_end_waits_too",  # its items are times of the clock
     "test_the_results_of_count_windows_depend_only_on_the_items",  # late items behind a node that holds items back
     "test_a_graph_on_shards_reads_what_it_reads_on_one_loop",  # a Latest behind a node with another key
+    "test_a_result_of_another_run_is_found_as_an_item_and_as_a_row",  # the same
     "test_names_give_the_results_of_functions_for_dicts_and_objects[CombineLatest by input]",  # without in_order=
     # Where streams meet, timing decides which items are late, and which row has arrived first.
     # See docs/operate/runs.md.
@@ -58,8 +59,10 @@ NOT_COMPARED = {
     "test_a_node_that_somebody_still_has_keeps_its_items",
     "test_a_part_that_cannot_be_copied_warns_a_script_once",
     "test_a_port_may_carry_a_class_that_is_defined_later",
+    "test_an_item_that_is_changed_after_it_was_sent_warns_and_is_copied_from_then_on",
     "test_collected_failures_do_not_keep_the_batches_alive_in_which_they_came",
     "test_each_result_has_the_value_of_its_moment",
+    "test_items_and_constants_without_eq_still_equal_themselves_in_results",
     "test_parts_that_cannot_change_are_shared_without_a_warning",
     "test_refused_items_can_be_looked_at",
     "test_such_items_leave_by_the_error_port",
