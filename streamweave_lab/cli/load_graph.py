@@ -141,7 +141,7 @@ def load(text: str, config_class: str | None = None, warn: Callable[[str], objec
     """Import the code that `text` names, and find the graph in it.
 
     `config_class` is the value of --config-class. Only the needed statements of a notebook run, and these must
-    include the ones that define this class. `warn` is told of the others. Raises: LoadError.
+    include the ones that define this class. `warn` gets the warnings about the other statements. Raises: LoadError.
     """
     spec = Spec.parse(text)
     extra_names = [config_class] if config_class and config_class.isidentifier() else []

@@ -24,7 +24,7 @@ TARGET = "app:graph"
 
 
 class Manifest(BaseModel):
-    """What `deploy` and `run` must know of a bundle. Paths begin at its folder."""
+    """The facts about a bundle that `deploy` and `run` need. Paths are relative to its folder."""
 
     format: int = 1
     python: str = ""

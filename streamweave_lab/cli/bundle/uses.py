@@ -41,7 +41,7 @@ _VARIABLE = re.compile(r"(?:\w+\.)?(?:environ\[|environ\.get\(|getenv\()'(\w+)'"
 
 @dataclass
 class Uses:
-    """What a graph uses. Each path is as the user has written it, and has who uses it, such as "the source orders"."""
+    """The files, variables and modules of a graph. Each path maps to its user, such as "the source orders"."""
 
     read: dict[Path, str] = field(default_factory=dict)
     """Files, folders and patterns."""
@@ -127,7 +127,7 @@ def watching(uses: Uses) -> Iterator[None]:
     """Observe the user's code that runs inside this block, and add to `uses`."""
     plain: Any = type(os.environ)
 
-    class Watched(plain):  # type: ignore[misc]
+    class Watched(plain):  # type: ignore[misc]  # the base class has no public name
         def __getitem__(self, name: str) -> Any:
             is_set = name in list(self)  # `name in self` would call this method
             owner = _owner_of_caller()

@@ -57,7 +57,7 @@ def bundle(
     with needing("streamweave-lab bundle", "cli"):
         from streamweave_lab.cli.bundle.contents import bundle_of
     from streamweave_lab.cli.bundle.folder import update_folder
-    from streamweave_lab.cli.load_graph import Spec
+    from streamweave_lab.cli.load_graph import Spec, print_warning
 
     parsed, home = Spec.parse(spec), Path.cwd()
     own_folder = (parsed.path.parent if parsed.path else home).resolve()
@@ -74,7 +74,7 @@ def bundle(
         say("\n".join(str(folder / name) for name in sorted({name.partition("/")[0] for name in files})))
     finally:  # a statement that was left out may be why the graph fails
         for warning in warnings:
-            say(f"warning: {warning}", err=True)
+            print_warning(warning)
     quoted = shlex.quote(f"{folder}/")
     say(
         f"try it: (cd {quoted} && {manifest.command})\n"

@@ -21,7 +21,7 @@ _LOOKING = _STARTING.union(
 
 
 class Runs:
-    """What the statements of one notebook have to do with graphs. `wanted` is a name that is known to be one."""
+    """The graphs and runs of one notebook. `wanted` is the name of the graph that the user has asked for."""
 
     def __init__(self, statements: Sequence[Statement], wanted: str) -> None:
         self.assigned = {name for each in statements for name in each.binds}

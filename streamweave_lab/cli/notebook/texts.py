@@ -17,7 +17,7 @@ from streamweave_lab.cli.notebook.cells import EXCLUDE, INCLUDE
 from streamweave_lab.cli.notebook.excerpt import Excerpt
 from streamweave_lab.cli.notebook.statements import Statement
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.showing import how_many
+from streamweave_lab.showing import cut_to, how_many
 
 _IS_MAIN = re.compile(r"""^if __name__ == ["']__main__["']:""", re.MULTILINE)
 """This is true in a notebook, and would be false in a module."""
@@ -61,7 +61,7 @@ def _short(statement: Statement) -> str:
     lines = masked(statement.text, is_python=not statement.is_magic).split("\n")
     first = next((line for line in lines if line.strip() and not line.lstrip().startswith(("#", "@"))), "")
     first = re.sub(r"""^(\w+ *= *)["'].*""", r'\1"…"', first)  # it may be a secret of any name, and logs travel far
-    return f"{statement.cell.partition(' of ')[0]}: {first[:70]}{'…' * (len(first) > 70)}"
+    return f"{statement.cell.partition(' of ')[0]}: {cut_to(first, 71)}"
 
 
 def _hint(excerpt: Excerpt, statement: Statement) -> str:

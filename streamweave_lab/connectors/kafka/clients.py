@@ -58,7 +58,7 @@ _NO_TOKEN = "Failed to acquire SASL OAUTHBEARER token"  # noqa: S105 - librdkafk
 _TOKEN_SERVER_AWAY = re.compile(
     r"token: (?![{<]).*(onnect|resolve|imed out|Empty reply|(Recv|Send) failure|eof|callback)"
 )
-"""What curl says if it gets no answer, and confluent-kafka if `oauth_cb` raises. JSON or HTML is a server's answer."""
+"""Matches the error text if curl gets no answer or `oauth_cb` raises. JSON or HTML means that a server has answered."""
 _BAD_CERTIFICATE = re.compile(r"certificate|unknown ca", re.IGNORECASE)
 _NOISE = re.compile(r"^\S+: |SASL authentication error: |error:\w+:SSL routines::|(: broker certif| \(after \d).*")
 """The parts of librdkafka's messages that are left out of ours, such as the broker's name and timings."""

@@ -18,7 +18,7 @@ Option = bool | int | float | str | SecretStr
 
 _SECRET_OPTION = re.compile(r"password|passphrase|secret|jaas|key\.pem|oauthbearer\.config")
 KAFKA_NAME = re.compile(r"[A-Za-z0-9._-]{1,249}")
-"""What Kafka allows as the name of a topic."""
+"""Matches a valid name of a topic."""
 _BROKER_ADDRESS = re.compile(r"(\[[\w:.%]+\]|[\w.-]+)(:\d{1,5})?")
 _RESERVED_OPTIONS = {
     "bootstrap.servers": "give address=",

@@ -65,7 +65,7 @@ def read_summary(run: Execution) -> Summary:
 
 
 def _read_run(run: Execution, *, reuses_estimates: bool) -> NodeReader:
-    """Take the first step: read all but the nodes and edges. Return the reader of those, for the same moment."""
+    """Read the facts about the whole run. Return a reader for its nodes and edges at the same moment."""
     core = run.core
     now = core.clock.now()
     loop = LoopStatus() if run.monitor is None else run.monitor.status()

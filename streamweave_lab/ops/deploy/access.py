@@ -43,7 +43,7 @@ def needed_files(program: str, folder: str | None, target: str) -> tuple[Path, .
 
 
 def without_pattern(path: Path) -> Path:
-    """Return the folder in which a pattern is searched, or `path` if it is no pattern."""
+    """Return the folder in which a pattern is searched, or `path` if it is not a pattern."""
     return next(each for each in (path, *path.parents) if not re.search(r"[*?[]", str(each)))
 
 

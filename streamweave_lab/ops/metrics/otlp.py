@@ -195,7 +195,7 @@ def _count_data_points(data: MetricsData) -> int:
 
 
 _MESSAGES: ContextVar[list[str] | None] = ContextVar("messages", default=None)
-"""What the library has logged in this thread's present attempt; None outside an attempt."""
+"""The library's log messages from this thread's present attempt; None outside an attempt."""
 
 
 class _LogHandler(logging.Handler):

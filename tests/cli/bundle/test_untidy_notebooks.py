@@ -115,14 +115,14 @@ NEEDS_A_KERNEL = {
 
 def outcome(tmp_path, cells, tags=None):
     """Return the results of the bundle after the notebook's folder is gone, and what `bundle` has said."""
-    save(tmp_path / "home" / "work", *cells, tags=tags, files=FILES)
-    said = typed(tmp_path, "bundle home/work/shop.ipynb --to shop")
+    save(tmp_path / "home" / "project", *cells, tags=tags, files=FILES)
+    said = typed(tmp_path, "bundle home/project/shop.ipynb --to shop")
     shutil.rmtree(tmp_path / "home")
     return try_it(tmp_path / "shop", said, code=None), said
 
 
 def of_run_all(tmp_path, cells):
-    folder = tmp_path / "kernel" / "work"
+    folder = tmp_path / "kernel" / "project"
     save(folder, *cells, files=FILES)
     run_all(folder)
     results = take_results(folder)

@@ -39,9 +39,9 @@ systemctl disable containerd redis-server
 systemctl mask systemd-networkd-wait-online apt-daily.timer apt-daily-upgrade.timer serial-getty@ttyS0
 useradd --create-home --shell /bin/bash {USER}
 echo '{USER} ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/{USER}
-mkdir -p /root/.ssh
-ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/key
-mv /root/.ssh/key.pub /root/.ssh/authorized_keys
+mkdir -p ~root/.ssh
+ssh-keygen -q -t ed25519 -N '' -f ~root/.ssh/key
+mv ~root/.ssh/key.pub ~root/.ssh/authorized_keys
 apt-get clean
 """
 _PIP_CONF = "[global]\nno-index = yes\nfind-links = /wheels\n[install]\ncompile = no\n"

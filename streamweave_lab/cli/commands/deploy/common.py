@@ -168,7 +168,7 @@ def load_deployment(target: str, options: Mapping[str, Any], *, pre_stop: int) -
         logins=(*remaining.pop("logins"), *manifest.secrets),  # the option --secret
     )
     advise(*(f"warning: {warning}" for warning in endless_collects(graph)))
-    required = [*(name for name in manifest.variables if manifest.variables[name])]
+    required = [name for name, is_required in manifest.variables.items() if is_required]
     variables = manifest.variables | uses.variables | dict.fromkeys(required, True)
     return replace(
         deployment, inputs=inputs, variables=variables, bundle=bundle, extras=manifest.extras, python=manifest.python
