@@ -197,6 +197,10 @@ class Execution:
         """Return as much of an error as the graph's `redact` allows, without secrets of the configuration."""
         return self.secrets.hide(self.graph.error_shown(error))
 
+    def counts_until(self, now: float) -> float:
+        """Return the monotonic time up to which the uptime and the times of nodes count: `now`, or the run's end."""
+        return now if self.ended_now is None else self.ended_now
+
     # --- The beginning ---
 
     def begin(self, resumed: Callable[[], Resume | None]) -> None:
@@ -207,7 +211,11 @@ class Execution:
         """
         core = self.core
         self.started_at = core.clock.wall()
-        self.started_now = core.clock.now()
+        now = core.clock.now()
+        for runner in core.runners:  # the times of each node must add up to the uptime
+            runner.since = now
+            runner.seconds[:] = (0.0, 0.0, 0.0)  # a timer may have woken it while the run waited for an earlier one
+        self.started_now = now
         try:
             self.resume_from = resumed()
             self._open_nodes()

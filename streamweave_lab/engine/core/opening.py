@@ -199,10 +199,7 @@ def take_apart(core: Opened) -> None:
 
 
 def _hold_turns(core: Opened) -> None:
-    """Let no node take a turn, and count their idle time from now."""
-    now = core.clock.now()
-    for runner in core.runners:
-        runner.since = now
+    """Let no node take a turn."""
     core.withheld = (1 << len(core.runners)) - 1
 
 

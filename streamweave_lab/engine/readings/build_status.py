@@ -89,7 +89,7 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> NodeReader:
         taken_at=taken_at,
         started_at=run.started_at,
         ended_at=run.ended_at if has_ended else None,
-        uptime=_uptime(run, now, has_ended=has_ended),
+        uptime=_uptime(run, now),
         frontier=frontier,
         frontier_held_by=frontier_holder,
         lag=None,
@@ -147,12 +147,11 @@ def _recent_estimates(run: Execution, state: str, now: float) -> Estimates:
     return estimates
 
 
-def _uptime(run: Execution, now: float, *, has_ended: bool) -> float:
-    """Return the seconds since the start. `started_now` and `ended_now` are monotonic times, as `now` is."""
+def _uptime(run: Execution, now: float) -> float:
+    """Return the seconds since the start. `started_now` is a monotonic time, as `now` is."""
     if run.started_now is None:
         return 0.0
-    until = run.ended_now if has_ended and run.ended_now else now
-    return until - run.started_now
+    return run.counts_until(now) - run.started_now
 
 
 def tunable_status(graph: Graph, config: Config | None, reloads: Reloads) -> dict[str, Arguments]:

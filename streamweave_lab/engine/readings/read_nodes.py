@@ -57,7 +57,7 @@ class NodeReader:
         """The time of the run's monotonic clock at which the Status is taken."""
         self._has_ended = has_ended
         self._is_live = run.started_now is not None and not has_ended
-        """Whether the run has started and not ended. Only then do the seconds of a node grow."""
+        """Whether the run has started and not ended."""
 
     def read_nodes(self) -> tuple[NodeStatus, ...]:
         """Return the status of each node, in the order of the graph."""
@@ -190,10 +190,12 @@ class NodeReader:
 
     def _seconds_by_activity(self, runner: NodeRunner) -> list[float]:
         """Return how long a node was idle, busy and blocked. The runner has not yet added its present activity."""
+        run = self._run
+        if run.started_now is None:
+            return [0.0, 0.0, 0.0]
         seconds = runner.seconds.copy()
-        if self._is_live:
-            activity = IDLE if self._run.core.paused else runner.activity
-            seconds[activity] += max(0.0, self._now - runner.since)
+        activity = IDLE if run.core.paused or run.core.halted else runner.activity
+        seconds[activity] += max(0.0, run.counts_until(self._now) - runner.since)
         return seconds
 
 

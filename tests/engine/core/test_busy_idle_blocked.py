@@ -1,14 +1,15 @@
 """Law 11: what each node does with its time, measured at the transitions, and summing to the whole."""
 
 import asyncio
+from pathlib import Path
 from typing import Any
 
 import pytest
 
-from streamweave_lab import Collect, Count, ForEach, Graph, LocalRun, Map, MapAsync, Replay, Wait
+from streamweave_lab import Collect, Count, FolderStore, ForEach, Graph, LocalRun, Map, MapAsync, Replay, Wait
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.graph.source import Poll
-from streamweave_lab.status.document import NodeStatus
+from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import wording
 
@@ -167,6 +168,70 @@ def test_the_three_sum_to_the_time_since_the_run_began_at_every_moment() -> None
         status = run.status()
         assert all(sum(shares(node)) == pytest.approx(status.uptime) for node in status.nodes)
         assert status.uptime < 60.0  # an ended run grows no older
+
+    run_virtual(main())
+
+
+def test_nodes_are_idle_while_the_run_closes_them() -> None:
+    async def main() -> None:
+        seen: list[Status] = []
+
+        class SlowToClose(Every):
+            def closed(self) -> None:
+                spending(3.0)(0)
+                seen.append(run.status())
+
+        run = await after(Graph("closing", SlowToClose("ticks", 1.0) >> ForEach("hang", lasting(1000.0))), 10.0)
+        await run.stop()
+        await asyncio.sleep(100.0)
+        for status in (seen[0], run.status()):
+            assert status.uptime == 13.0
+            assert shares(status.node("hang")) == (10.0, 0.0, 3.0)
+            assert sum(shares(status.node("ticks"))) == 13.0
+
+    run_virtual(main())
+
+
+def test_nodes_are_idle_while_the_run_reads_its_store(tmp_path: Path) -> None:
+    class SlowToRead(FolderStore):
+        def latest(self, graph: str) -> Any:
+            spending(2.0)(0)
+            return super().latest(graph)
+
+    async def main() -> None:
+        run = Graph("reading", Every("ticks", 1.0) >> Count("n")).start(store=SlowToRead(tmp_path), resume=True)
+        status = run.status()
+        assert status.uptime >= 2.0
+        assert [shares(node) for node in status.nodes] == [(0.0, 0.0, status.uptime)] * 2
+        await run.stop()
+
+    run_virtual(main())
+
+
+def test_the_wait_for_an_earlier_run_counts_for_no_node_though_its_timer_is_due() -> None:
+    class WakesEarly(Map[int, int]):
+        def opened(self) -> None:
+            self.wake_at(self.clock.now() + 1.0)
+
+    async def main() -> None:
+        await after(Graph("waits", Replay("n", [1]) >> ForEach("write", lasting(10.0))), 5.0)
+        run = await after(Graph("waits", Every("ticks", 1.0) >> WakesEarly("early", abs) >> Count("n")), 2.0)
+        assert run.status().state == "starting"
+        assert [sum(shares(node)) for node in run.status().nodes] == [0.0] * 3
+        await asyncio.sleep(7.0)
+        assert run.status().uptime == 4.0
+        assert [sum(shares(node)) for node in run.status().nodes] == [4.0] * 3
+        await run.stop()
+
+    run_virtual(main())
+
+
+def test_a_run_that_ends_at_the_first_moment_of_its_clock_grows_no_older() -> None:
+    async def main() -> None:
+        run = await after(Graph("brief", Replay("n", [1]) >> Count("all")), 100.0)
+        status = run.status()
+        assert (status.state, status.uptime) == ("stopped", 0.0)
+        assert [shares(node) for node in status.nodes] == [(0.0, 0.0, 0.0)] * 2
 
     run_virtual(main())
 

@@ -84,7 +84,7 @@ def test_the_three_states_of_a_node_sum_to_wall_time() -> None:
     seen, uptime = Seen(run), run.status().uptime
     for node in ("numbers", "kept"):
         spent = [seen("node_time_seconds_total", node_id=node, state=state) for state in ("busy", "idle", "blocked")]
-        assert abs(sum(each or 0.0 for each in spent) - uptime) < 0.001
+        assert abs(sum(each or 0.0 for each in spent) - uptime) < 1e-6  # only rounding may differ
 
 
 def test_the_committed_offset_follows_checkpoints_and_is_there_at_once_after_a_resume(tmp_path: Path) -> None:
