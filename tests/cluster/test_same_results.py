@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import json
 import re
 import subprocess
@@ -40,6 +41,10 @@ def test_the_graphs_of_a_page_give_the_same(page: str, names: dict[str, Any], mo
     assert comparison.differences == []
 
 
+def classes_in(code: str) -> str:
+    return "\n".join(ast.unparse(each) for each in ast.parse(code).body if isinstance(each, ast.ClassDef))
+
+
 @pytest.mark.one_case_in(6)
 @pytest.mark.parametrize("notebook", sorted((ROOT / "notebooks/teach").glob("*.ipynb")), ids=lambda path: path.stem)
 def test_the_graphs_of_a_notebook_give_the_same(
@@ -47,16 +52,19 @@ def test_the_graphs_of_a_notebook_give_the_same(
 ) -> None:
     comparison = Comparison(monkeypatch)
     for cell in json.loads(notebook.read_text(encoding="utf-8"))["cells"]:
-        code = re.sub(r"(?m)^%.*", "", "".join(cell["source"]))
-        code = re.sub(r"await asyncio.to_thread\((.*)\)", r"\1()", code)
+        source = re.sub(r"(?m)^%.*", "", "".join(cell["source"]))
+        code = re.sub(r"await asyncio.to_thread\((.*)\)", r"\1()", source)
         code = code.replace('NYCFlights("departures")', 'NYCFlights("departures", limit=1000)')
         is_live = (
             re.search(r"(?m)^(\S.*)?await |\.start\(|run\.status|run\[.*\.table\(", code) and "run_to_end" not in code
         )
         tags = set(cell["metadata"].get("tags", ()))
         comparison.is_on = "one-loop" not in tags  # such a cell has side effects, or goes by the clock
-        if cell["cell_type"] == "code" and not is_live and tags.isdisjoint({"live", "exercise", "check"}):
-            exec(re.sub(r"limit=[\d_]{4,}", "limit=1000", code), names)
+        if cell["cell_type"] != "code" or tags & {"exercise", "check"}:
+            continue
+        if is_live or "live" in tags:
+            code = classes_in(source)  # later cells may need them
+        exec(re.sub(r"limit=[\d_]{4,}", "limit=1000", code), names)
     if "scratch" in names:
         names["scratch"].cleanup()
     assert comparison.compared
