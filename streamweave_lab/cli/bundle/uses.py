@@ -52,6 +52,7 @@ class Uses:
     unpickled: set[str] = field(default_factory=set)
     """The classes of the notebook that a pickle names."""
     began: float = field(default_factory=SYSTEM_CLOCK.wall)
+    """The wall time before the code ran. A file that is newer counts as changed by it."""
     changed: dict[Path, str] = field(default_factory=dict)
     """The files that the code writes or removes while it builds the graph."""
     variables: dict[str, bool] = field(default_factory=dict)

@@ -18,9 +18,10 @@ from itertools import repeat
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
+from streamweave_lab.connector_base.checks import check_choice
 from streamweave_lab.connectors.samples.recorded import Recorded, Speed, Timed
 from streamweave_lab.durations import Duration
-from streamweave_lab.errors import GraphError, MissingExtraError
+from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import ASKED_FOR
 
 TOTAL = 336_776
@@ -105,8 +106,7 @@ class NYCFlights(Recorded[FlightRow]):
         idle_after: Duration | None = None,
     ) -> None:
         super().__init__(name, speed=speed, lag=lag, limit=limit, start=start, idle_after=idle_after)
-        if time not in ("scheduled", "actual"):
-            raise GraphError(f'{self!r}: time must be "scheduled" or "actual", not {time!r}')
+        check_choice(self, "time", time, ("scheduled", "actual"))
         self.time = scheduled_time if time == "scheduled" else actual_time
 
     def _find(self) -> Path:

@@ -199,7 +199,7 @@ def take_apart(core: Opened) -> None:
 
 
 def _hold_turns(core: Opened) -> None:
-    """Let no node take a turn."""
+    """Keep all nodes waiting until `Core.open_sources` is called."""
     core.withheld = (1 << len(core.runners)) - 1
 
 

@@ -129,8 +129,8 @@ class Operations:
 
         `why` is the reason that the client gave. Raises: Problem, the exception that becomes an HTTP error answer.
         """
-        first = next((each for each in self.by_id.values() if each.key == key), None)
-        if key is not None and first is not None:
+        first = None if key is None else next((each for each in self.by_id.values() if each.key == key), None)
+        if first is not None:
             if (first.verb, first.arguments) != (verb, arguments):
                 detail = f"this Idempotency-Key was used for another request (operation {first.id}); use a new one"
                 raise Problem(422, "key-used", detail)

@@ -89,7 +89,7 @@ class Node:
         return folder
 
     def resolve(self, user: Shell, service: str) -> None:
-        """Let pods reach one Service by its name."""
+        """Start kube-proxy and a name server, so that pods can connect to this Service by its name."""
         self.guest.copy(programs.kubernetes() / "kube-proxy", into="/opt")
         self.guest.run("modprobe nf_conntrack")
         self.guest.run(f"systemd-run --unit kube-proxy /opt/kube-proxy {self._joining} --conntrack-max-per-core=0")
