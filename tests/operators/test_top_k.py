@@ -1,6 +1,7 @@
 """TopK: the best items of each key, and values that cannot be ordered."""
 
 import math
+import random
 from decimal import Decimal
 from itertools import permutations
 
@@ -10,7 +11,8 @@ from hypothesis import strategies as st
 
 import streamweave_lab as sw
 from streamweave_lab import TopK
-from streamweave_lab.errors import GraphError
+from streamweave_lab.errors import GraphError, RunFailedError, StateError
+from streamweave_lab.operators.keyed import standings
 from streamweave_lab.operators.top_k import Ranking
 from streamweave_lab.testing import Drive
 from tests.messages import wording
@@ -86,3 +88,69 @@ def test_a_ranking_saved_with_nan_by_an_earlier_version_works_again():
 def test_arguments_out_of_range_are_refused_when_drawn(draw, message):
     with pytest.raises(GraphError, match=message):
         draw()
+
+
+def games(count, players):
+    dice = random.Random(1)
+    points = [None, *range(12)]
+    return [
+        {"n": n, "league": dice.choice("ab"), "player": dice.randrange(players), "points": dice.choice(points)}
+        for n in range(count)
+    ]
+
+
+def rankings_by_sorting(rows):
+    newest, last, rankings = {}, {}, []
+    for row in rows:
+        league = row["league"]
+        newest[league, row["player"]] = row
+        ranked = [each for each in newest.values() if each["league"] == league and each["points"] is not None]
+        best = tuple(sorted(ranked, key=lambda each: (-each["points"], each["n"]))[:3])
+        if best != last.get(league, ()):
+            rankings.append(Ranking(league, best))
+        last[league] = best
+    return rankings
+
+
+def leaderboard(rows, unique="player"):
+    best = TopK("best", 3, "points", key="league", unique=unique)
+    return sw.Graph("board", sw.Replay("games", rows) >> best >> sw.Collect("out"))
+
+
+@pytest.mark.parametrize("players", [1, 4, 60])
+def test_a_players_newer_row_replaces_the_older_also_with_fewer_or_no_points(players, monkeypatch):
+    monkeypatch.setattr(standings, "_HALF_PIECE", 2)
+    rows = games(800, players)
+    run = leaderboard(rows).run_to_end()
+    expected = rankings_by_sorting(rows)
+    assert run["out"].items == expected
+    assert list(run["best"].to_pandas()["n"]) == [row["n"] for best in dict(expected).values() for row in best]
+
+
+@pytest.mark.parametrize("bad", [("ann", "many"), ("ann", math.nan), (["ann"], 9)])
+def test_a_refused_row_replaces_nothing(bad):
+    best = TopK("best", 2, lambda row: row[1], unique=lambda row: row[0])
+    drive = Drive(best).batch([("ann", 5), bad, ("bo", 3)])
+    assert [failure.item for failure in drive.failures] == [bad]
+    assert drive.out["out"][-1].items == (("ann", 5), ("bo", 3))
+
+
+def test_the_players_outside_the_ranking_outlast_a_failure(tmp_path):
+    rows, store = games(200, 10), sw.SqliteStore(tmp_path / "state.db")
+    with pytest.raises(RunFailedError):
+        leaderboard(rows, lambda row: row["player"] + 0 // (row["n"] - 100)).run_to_end(store=store)
+    run = leaderboard(rows).run_to_end(store=store, resume=True)
+    assert run["out"].items == rankings_by_sorting(rows)
+
+
+@pytest.mark.parametrize(("before", "now"), [(None, "player"), ("player", None)])
+def test_a_resume_that_adds_or_removes_unique_is_refused(tmp_path, before, now):
+    store = sw.SqliteStore(tmp_path / "state.db")
+    leaderboard(games(9, 3), before).run_to_end(store=store)
+    with pytest.raises(StateError, match="made with unique="):
+        leaderboard(games(9, 3), now).run_to_end(store=store, resume=True, allow_changed=True)
+
+
+def test_unique_refuses_the_state_of_an_earlier_version():
+    with pytest.raises(StateError, match="made without unique="):
+        Drive(TopK("best", 3, itself, unique=itself)).node.restore({None: ((1,), (1,))})

@@ -99,6 +99,7 @@ KEYED: dict[str, tuple[Callable[[], Any], str]] = {
     "pane": (lambda: sw.Window("n", repr, sw.Tumbling(seconds=60), key="room"), "'temp': -10"),
     "quantiles": (lambda: sw.Window("n", sw.quantiles("temp", 0.5), sw.Tumbling(seconds=60), key="room"), "5.0"),
     "Reduce": (lambda: sw.Reduce("n", BOTH, key="room", expire_after=600), "expires at"),
+    "TopK with unique": (lambda: sw.TopK("n", 1, "temp", key="room", unique="temp"), "'temp': 20"),
     "TopK": (lambda: sw.TopK("n", 1, "temp", key="room"), "'temp': 20"),
     "Latest": (lambda: sw.Latest("n", key="room"), "'temp': -10"),
     "Deduplicate": (lambda: sw.Deduplicate("n", "room", 600), "sent_at"),

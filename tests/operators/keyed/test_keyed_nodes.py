@@ -67,6 +67,7 @@ NODES = [
     sw.Reduce("expiring", appended, initial=[], key=key, expire_after=6),
     sw.Reduce("folds", {"n": sw.count(), "mean": sw.mean("n")}, key=key, expire_after=9),
     sw.TopK("best", 2, lambda item: item["n"] % 7, key=key, expire_after=9),
+    sw.TopK("unique", 2, lambda item: item["n"] % 7, key=key, unique=lambda item: item["n"] % 4, expire_after=9),
     sw.Latest("latest", key=key, expire_after=6),
     sw.Deduplicate("within", key, 6.0),
     sw.Deduplicate("ever", key, math.inf, expire_after=6),
