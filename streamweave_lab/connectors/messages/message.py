@@ -31,7 +31,8 @@ class Message(NamedTuple):
     """An item of a source with `envelope=True`. A field that its system does not have is None.
 
     A field name, as in `time="at"` or `sw.mean("temp")`, is looked up in `value`, unless Message itself has that field.
-    If that hides a field of the value, the run warns; to reach it, write `sw.col("value")["time"]`.
+    If that hides a field of the value, the run warns; to reach it, write `sw.col("value")["time"]`. In a
+    tombstone, all fields of the value are missing.
 
     If a header is repeated, `headers` gives its last value, and `headers.pairs` has all.
     """

@@ -4,6 +4,7 @@ Every kind of missing value (NaN, NaT, NA) is read as None.
 
 An item may be an *envelope*: a Message from a source such as Kafka, which is a named tuple with metadata around a
 value. Its method `_inner()` returns that value. A name is looked up in the envelope first, and then in the value.
+If there is no value, as in a tombstone, all its fields are missing.
 `warn_once` reports a warning, once, through the node that is running.
 """
 
@@ -29,6 +30,10 @@ _MAX_NAMES_SEARCHED = 1000
 _MAX_NAMES_LISTED = 12
 ENVELOPE_NAMES = ("value", "topic", "position", "key", "headers", "time", "partition")
 """The fields of a Message. Each hides a field of its value with the same name."""
+
+
+class EnvelopeView:
+    """The base of an object that stands for an envelope, and has its method `_inner`."""
 
 
 def field_reader(
@@ -131,7 +136,7 @@ def _field_that_may_hide(item: Any, name: str) -> Any:
 
 def warn_of_hidden_fields(item: Any, names: Iterable[str] = ENVELOPE_NAMES) -> None:
     """Warn once if an item is an envelope whose own field hides a different one of the same name in its value."""
-    if not _is_envelope(item):
+    if not is_envelope(item):
         return
     for name in names:
         with suppress(KeyError, TypeError, ValueError):  # it has no such field, or one that cannot be compared
@@ -146,13 +151,14 @@ def warn_of_hidden_fields(item: Any, names: Iterable[str] = ENVELOPE_NAMES) -> N
 
 def _field_inside_envelope(item: Any, name: str) -> Any:
     """Return the field of the value inside an envelope. Raises: KeyError, also if the item is no envelope."""
-    if not _is_envelope(item):
+    if not is_envelope(item):
         raise KeyError(name) from None
     return _field(item._inner(), name)
 
 
-def _is_envelope(item: Any) -> bool:
-    return isinstance(item, tuple) and hasattr(type(item), "_inner")
+def is_envelope(item: Any) -> bool:
+    """Return whether an item is a Message, or stands for one."""
+    return isinstance(item, tuple | EnvelopeView) and hasattr(type(item), "_inner")
 
 
 def _counts_as_missing(item: Any, name: str, was_found: Callable[[], bool], *, is_nested: bool) -> bool:
@@ -161,7 +167,9 @@ def _counts_as_missing(item: Any, name: str, was_found: Callable[[], bool], *, i
     For a mapping, the running node decides (`excuses`); `was_found()` tells it whether any item has had the field.
     Other objects all have the fields of their class, so the name must be wrong.
     """
-    row = item._inner() if _is_envelope(item) else item
+    row = item._inner() if is_envelope(item) else item
+    if row is None and is_envelope(item):  # a tombstone, which says nothing about the names of other items
+        return True
     kind: type = type(row)
     node_warnings = current_node_warnings() if _has_keys(kind) else None
     return node_warnings is not None and node_warnings.excuses(name, item, was_found, is_nested=is_nested)
@@ -179,4 +187,4 @@ def names_in(item: Any) -> list[str]:
     public = (each for each in dir(item) if not each.startswith("_"))
     is_builtin = kind.__module__ == "builtins"  # the attributes of a number or a text are no fields
     own = [] if is_builtin else [name for name in public if not callable(getattr(kind, name, None))]
-    return names_in(item._inner()) + own if _is_envelope(item) else own
+    return names_in(item._inner()) + own if is_envelope(item) else own

@@ -15,6 +15,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.fields import EnvelopeView, is_envelope
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_function
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
@@ -86,7 +87,7 @@ class Assign(RowStep, TakesSettings):
 
     def _new_row(self, item: Any, steps: _Steps | None = None) -> Row:
         row = row_of(item)  # a new dict with the item's fields
-        row_so_far = row if type(item) is dict or has_keys(item) else _WithColumns(item, row)
+        row_so_far = row if type(item) is dict or has_keys(item) else _with_columns(item, row)
         for column, calculate in steps or self._steps:
             row[column] = calculate(row_so_far)
         return row
@@ -141,3 +142,14 @@ class _WithColumns:
 
     def __dir__(self) -> list[str]:
         return [*self._row]
+
+
+class _MessageWithColumns(_WithColumns, EnvelopeView):
+    """The same for a Message, so that a field that its value lacks is missing, as it is in other nodes."""
+
+    def _inner(self) -> Any:
+        return self._item._inner()
+
+
+def _with_columns(item: Any, row: Row) -> _WithColumns:
+    return _MessageWithColumns(item, row) if is_envelope(item) else _WithColumns(item, row)

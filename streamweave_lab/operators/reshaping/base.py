@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.fields.fields import warn_of_hidden_fields
+from streamweave_lab.graph.fields.fields import is_envelope, warn_of_hidden_fields
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Step
@@ -67,8 +67,7 @@ def row_of(item: Any) -> Row:
             f"the {type(item).__name__} has no named fields; draw a Map before this node that returns a dict, "
             f"such as {{'value': item}}"
         )
-    is_message = isinstance(item, tuple) and hasattr(item, "_inner")
-    if is_message:
+    if is_envelope(item):
         warn_of_hidden_fields(item)  # warns if the payload has a field with the name of one of the Message's own
         payload_fields = _fields(item._inner()) or {}  # `_inner()` is the payload
         return payload_fields | row
