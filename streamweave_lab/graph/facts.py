@@ -79,11 +79,17 @@ class Facts(NamedTuple):
     """If it may leave an item out: the words that follow its name to say why, such as "filtered it out"."""
     resends: bool = False
     """Whether a result may replace an earlier one of its key."""
+    aggregates: object = None
+    """The fold or function with which it combines several items into a result, if it does."""
+    unique: object = None
+    """The reader of the value by which an item replaces an earlier one of its key, in a ranking."""
     matches_keys: bool = False
     """Whether keys of equal value are one key whatever their types. Such a node is a `JoiningNode`."""
     changes_in_place: bool = False
     """Whether the user's code can change the node's state before it raises, so that a second try would repeat that."""
-    lineage: Literal["item", "kept items", "joined windows", "windows", "running", "key", "unknown"] = "unknown"
+    lineage: Literal["item", "kept items", "joined windows", "windows", "recent rows", "running", "key", "unknown"] = (
+        "unknown"
+    )
     """Of which items a result is made. `engine/tracing/lineage.py` has the rule for each kind."""
 
     # --- The order of items. `cluster/plan/order.py` warns by these. ---

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.reshaping.assign import Assign
     from streamweave_lab.operators.reshaping.lookup import Lookup
     from streamweave_lab.operators.reshaping.select import Select
+    from streamweave_lab.operators.rolling.rolling import Rolling, previous
     from streamweave_lab.operators.route import Iterate, Route
     from streamweave_lab.operators.sinks import Collect, Count, ForEach, Latest
     from streamweave_lab.operators.take import Deduplicate, Sample, Take
@@ -80,6 +81,7 @@ __all__ = [
     "Reduce",
     "Replay",
     "Retry",
+    "Rolling",
     "Route",
     "Sample",
     "Select",
@@ -101,6 +103,7 @@ __all__ = [
     "mean",
     "min",
     "min_by",
+    "previous",
     "quantiles",
     "std",
     "sum",
@@ -116,6 +119,7 @@ _NAMES_BY_MODULE = {
     "combining.merge": ("Merge", "Zip"),
     "keyed.per_key": ("PerKey",),
     "reduce": ("Reduce",),
+    "rolling.rolling": ("Rolling", "previous"),
     "top_k": ("Ranking", "TopK"),
     "clocked.retry": ("Retry",),
     "route": ("Iterate", "Route"),

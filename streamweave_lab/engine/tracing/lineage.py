@@ -121,8 +121,7 @@ class _Wrapped(Lineage):
         self.recording.count_links(self.node.name, len(wrappers))
         items = type(wrappers)(each.item for each in wrappers)
         bare = value._replace(items=items) if isinstance(value, op.Ranking) else items
-        made: Made = _made_of(bare, wrappers)
-        return made
+        return self.accepted(_made_of(bare, wrappers))  # an empty Ranking has no wrapper yet
 
 
 class _JoinedInWindows(_Wrapped):
@@ -285,6 +284,45 @@ class _Running(Lineage):
         return self._key
 
 
+class _RecentRows(Lineage):
+    """A Rolling: a row is made of the rows in its frame, and of those that `sw.previous` has read."""
+
+    def __init__(self, node: Any, recording: Recording) -> None:
+        super().__init__(node, recording)
+        node._rows_at_once = 1  # so that each piece of its work is about one row
+        self._roll_some, self._stops_for = node._roll_some, node._stops_for
+        node._roll_some, node._stops_for = self._roll_one, self._refuse
+        self._steps: dict[int, tuple[Step, ...]] = {}
+        """By arrival number: the step of a row, and once it is in a frame, those of its previous values."""
+        self._by_key: dict[Any, list[Step]] = {}
+
+    def take(self, step: Step, item: Any) -> Any:
+        self._steps[self.node._arrived + 1] = (step,)
+        return super().take(step, item)
+
+    def _roll_one(self, until: float, done: list[Any]) -> Any:
+        node = self.node
+        first: Any = min((rows[0] for rows in (node._in_line, node._overtaken) if rows), default=(None,) * 5)
+        _, number, key, _, values = first
+        if key not in node._frames:  # it is new, or has expired
+            self._by_key[key] = []
+        has_more = self._roll_some(until, done)
+        frame = node._frames.get(key)
+        if frame and frame.newer and frame.newer[-1][1] is values:  # the first waiting row was added
+            earlier = self._by_key[key]
+            self._steps[number] += tuple(earlier[-n] for n in node._steps_back if 0 < n <= len(earlier))
+            earlier.append(self._steps[number][0])
+        for _, number, key, *_ in done:
+            in_frame = () if all(node._steps_back) else self._by_key[key][-node._frames[key].size :]
+            self.recording.count_links(node.name, len(in_frame))
+            self.present = tuple(dict.fromkeys((*in_frame, *self._steps[number])))
+        return has_more
+
+    def _refuse(self, entry: Any, error: BaseException) -> Any:
+        self.present = self._steps[entry[1]][:1]
+        return self._stops_for(entry, error)
+
+
 class _AtMost(Lineage):
     """A user's node or function. It is exact only while its code and its attributes show that it has no memory."""
 
@@ -362,6 +400,7 @@ _RULES: dict[str, type[Lineage]] = {
     "kept items": _Wrapped,
     "joined windows": _JoinedInWindows,
     "windows": _Windows,
+    "recent rows": _RecentRows,
     "running": _Running,
     "key": _AtMostOfKey,
     "unknown": _AtMost,

@@ -17,7 +17,7 @@ from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.values.exact_time import DAY, DailyMarks, granularity
 from streamweave_lab.operators.windows.folds.folds import Fold
-from streamweave_lab.operators.windows.folds.several import combined, refuse_uncalled
+from streamweave_lab.operators.windows.folds.several import combined, refuse_previous, refuse_uncalled
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Size, Sliding, Tumbling
 from streamweave_lab.showing import show
 
@@ -30,6 +30,7 @@ def checked_how(node: Node, how: Any) -> Any:
     Raises: GraphError.
     """
     refuse_uncalled(node, how)  # such as sw.count for sw.count()
+    refuse_previous(node, how)
     if isinstance(how, Mapping) and not callable(how):
         return combined(node, how)
     if not isinstance(how, Fold):

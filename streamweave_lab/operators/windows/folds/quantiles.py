@@ -14,7 +14,7 @@ from array import array
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
-from typing import Any, TypeVar, overload
+from typing import Any, NamedTuple, TypeVar, overload
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
@@ -112,6 +112,18 @@ def _skipping(fold: Fold[Any, Any], f: Callable[[Any], Any]) -> Fold[Any, Any]:
     )
 
 
+class SortedValues(NamedTuple):
+    """Values in ascending order. The fold's `result` takes these in the place of a Sketch too."""
+
+    values: list[float]
+
+    def at(self, shares: tuple[float, ...]) -> tuple[float | None, ...]:
+        """Return the exact values at these shares; None for each if there are no values."""
+        if not self.values:
+            return (None,) * len(shares)
+        return tuple(_interpolate(self.values, share * (len(self.values) - 1)) for share in shares)
+
+
 class Sketch:
     """The newest values as they are, and a t-digest of those before.
 
@@ -153,10 +165,7 @@ class Sketch:
     def at(self, shares: tuple[float, ...]) -> tuple[float | None, ...]:
         """Return the values at these shares; None for each if there are no values."""
         if self.before is None:
-            if not self.newest:
-                return (None,) * len(shares)
-            values = sorted(self.newest)
-            return tuple(_interpolate(values, share * (len(values) - 1)) for share in shares)
+            return SortedValues(sorted(self.newest)).at(shares)
         whole = self.load(self.save())  # a copy, so that asking does not change later results
         whole.compress()
         return tuple(whole.before.get_quantile(share) for share in shares)

@@ -44,13 +44,23 @@ def refuse_uncalled(owner: object, how: object) -> None:
             raise GraphError(f"{owner}: sw.{name} is a function that makes a fold; call it, as in sw.{name}(…)")
 
 
+def refuse_previous(owner: object, *folds: object) -> None:
+    """Raise GraphError if one of these is `sw.previous`, which belongs to a row and not to a group of rows."""
+    if any(isinstance(each, Fold) and each.name == "previous" for each in folds):
+        raise GraphError(
+            f"{owner}: sw.previous works only in sw.Rolling; draw one before or after this node, as in "
+            f'sw.Rolling("earlier", {{"before": sw.previous("temp")}}), or use sw.last for the newest value'
+        )
+
+
 def combined(owner: object, aggregates: Aggregates) -> Fold[Any, dict[str, Any]]:
     """Return one fold that does all of these. An item that one of them refuses is in none.
 
     Raises: GraphError unless `aggregates` has one or more folds, under names that are text.
     """
-    parts = _checked(owner, aggregates)
+    parts = checked_aggregates(owner, aggregates)
     folds = list(parts.values())
+    refuse_previous(owner, *folds)
 
     def result(accumulator: tuple[Any, ...]) -> dict[str, Any]:
         pairs = zip(parts.items(), accumulator, strict=True)
@@ -83,7 +93,7 @@ def listed(prefix: str, n: int) -> str:
     return "".join(f"{prefix}{number}, " for number in range(n))
 
 
-def _checked(owner: object, aggregates: Aggregates) -> dict[str, Fold[Any, Any]]:
+def checked_aggregates(owner: object, aggregates: Aggregates) -> dict[str, Fold[Any, Any]]:
     """Return the aggregates as a dict. Raises: GraphError unless they are single folds with names."""
     if not aggregates:
         raise GraphError(f'{owner} needs at least one aggregate, such as {{"n": sw.count()}}')

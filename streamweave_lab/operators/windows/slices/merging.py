@@ -112,7 +112,7 @@ def merging_of(fold: Fold[Any, Any]) -> Merging:
         "FAILED": FAILED,
         "a": _accumulator_source(fold, [f"a{n}" for n in numbers]),
         "b": _accumulator_source(fold, [f"b{n}" for n in numbers]),
-        "merged": _accumulator_source(fold, [_merge_source(n, parts[n]) for n in numbers]),
+        "merged": _accumulator_source(fold, [merge_source(n, parts[n]) for n in numbers]),
         "copied": _accumulator_source(fold, [f"copy{n}(a{n})" for n in numbers]),
         "trials": "\n".join(f"merge{n}(a{n}, b{n})" for n in numbers if parts[n].name in _MAY_CLASH),
     }
@@ -137,7 +137,7 @@ def _parts(fold: Fold[Any, Any]) -> list[Fold[Any, Any]]:
     return [fold] if fold.parts is None else list(fold.parts.values())
 
 
-def _merge_source(n: int, part: Fold[Any, Any]) -> str:
+def merge_source(n: int, part: Fold[Any, Any]) -> str:
     """Return the source of an expression that merges the accumulators of aggregate number `n`."""
     call = f"merge{n}(a{n}, b{n})"
     return _INLINE.get(part.name, "{call}").format(a=f"a{n}", b=f"b{n}", call=call)

@@ -1,0 +1,416 @@
+"""Rolling, which adds aggregates of its key's recent rows to each row, and `previous`, which only Rolling takes.
+
+A row goes through three stages:
+
+1. `on_batch` reads its key and its values. So a bad row fails as it arrives, and settings hold from their barrier on.
+2. It waits until the frontier has passed it. Rows that arrive in order wait in the queue `_in_line`, and the others in
+   the heap `_overtaken`, which is slower. The last row in line is later than all rows in the heap.
+3. `_roll_some` adds it to the `Frame` of its key. It stays in `_added` until its *peers*, the rows of the same event
+   time, were added too. Then it leaves.
+
+In each stage it is an `Entry`. A row without event time has the time minus infinity, so it never waits.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections import deque
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from heapq import heappop, heappush
+from itertools import repeat
+from math import inf
+from operator import itemgetter
+from typing import Any, SupportsIndex
+
+from streamweave_lab.durations import Duration, seconds_above_zero, seconds_if_duration
+from streamweave_lab.errors import GraphError, HoldFullError
+from streamweave_lab.graph.batch import Batch, watermarks_of
+from streamweave_lab.graph.facts import Facts, Read
+from streamweave_lab.graph.fields.picking import Names, live_picker, picker
+from streamweave_lab.graph.fields.settings import Bind, TakesSettings
+from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of
+from streamweave_lab.graph.node import Step
+from streamweave_lab.graph.port import Out
+from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns
+from streamweave_lab.operators.contents.facts import Held
+from streamweave_lab.operators.contents.so_far import so_far
+from streamweave_lab.operators.function_base import check_key
+from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.reduce import no_key
+from streamweave_lab.operators.reshaping.base import Row, row_of
+from streamweave_lab.operators.rolling.frames import Frame, FrameFunctions, Values
+from streamweave_lab.operators.values.copies import copy_state, returns_copy
+from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
+from streamweave_lab.operators.windows.folds.reads import reads_of
+from streamweave_lab.operators.windows.folds.result_rows import RowLayout, learned_by_all
+from streamweave_lab.operators.windows.folds.several import checked_aggregates
+from streamweave_lab.operators.windows.folds.with_settings import bound_fold
+from streamweave_lab.showing import show
+
+Entry = tuple[float, int, Any, Row, Values]
+"""The event time, arrival number, key, fields and values of a row."""
+
+_BEFORE_ALL_TIMES = -sys.float_info.max
+_HOLD = 1_000_000
+_ROWS_AT_ONCE = 128
+"""How many rows are handled between two pauses."""
+_FEW_KEYS = 1000
+"""So many frames are kept without a look at their age."""
+
+
+def previous(f: Callable[[Any], Any] | Names, n: int = 1) -> Fold[Any, Any]:
+    """In a `Rolling`: the value of a field, or `f(item)`, of the row `n` rows earlier with the same key.
+
+    It is `lag` in SQL and `shift` in pandas. It does not depend on `over`. The result is None if there is no such row,
+    or if the value is missing in that row.
+
+    Raises: GraphError unless `n` is a whole number and at least 1.
+    """
+    if not isinstance(n, SupportsIndex) or n < 1:
+        raise GraphError(f"sw.previous(): n counts rows back, so give a whole number of at least 1, not {show(n, 80)}")
+    value_of = live_picker("sw.previous()", "f", f)
+    return Fold(
+        (None,) * (n + 1),  # the latest values, of which the last is the row's own
+        lambda latest, item: (*latest[1:], value_of(item)),
+        itemgetter(0),
+        plain=True,
+        name="previous",
+        of=value_of,
+        with_of=lambda of: previous(of, n),
+    )
+
+
+class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSettings):
+    """Sends every item as a new dict, with more columns: aggregates of the recent rows of its key, itself included.
+
+        sw.Rolling("recent", {"mean": sw.mean("temp"), "before": sw.previous("temp")}, over=20, key="sensor")
+
+    `over=20` is the row and the 19 before it, or as many as there are. `over="10min"`, or a timedelta, is all rows from
+    exactly 10 minutes earlier up to the row's event time, also those of the same time that arrive after it. These are
+    ROWS and RANGE in SQL. If all columns are `sw.previous`, leave `over` out. A column replaces a field of its name.
+
+    Rows leave in the order of event time; of equal ones, the first to arrive leaves first. They wait until the frontier
+    has passed the next multiple of `every` seconds. A row earlier than the last of these is late and leaves by `late`.
+    Rows without event time leave at once, in the order of arrival; they need a number for `over`.
+
+    An item leaves by `error`, and is in no window, if `key` or an aggregate refuses it, or if `hold` rows wait. If only
+    its result cannot be calculated, the row leaves by `error` but still counts for later rows.
+
+    A large window takes about as long for each row as a small one, and `sw.quantiles` is always exact. A fold of your
+    own goes through the whole window for each row, unless it has `merge=` and begins with a number or a tuple of
+    numbers that changes nothing in a merge.
+
+    `expire_after` forgets a key that has had no row for that many seconds of the run's clock. With a duration for
+    `over` and no `sw.previous`, keys whose rows are too old to count are forgotten anyway.
+
+    Raises: GraphError if `aggregates` is no dict of folds, or `over`, `every` or `hold` is out of range.
+    """
+
+    late: Out[Any]
+
+    def __init__(
+        self,
+        name: str,
+        aggregates: Mapping[str, Fold[Any, Any]],
+        over: int | Duration | None = None,
+        *,
+        key: Callable[[Any], Hashable] | Names | None = None,
+        expire_after: Duration | None = None,
+        every: Duration = 1.0,
+        hold: int = _HOLD,
+    ) -> None:
+        super().__init__(name)
+        if not isinstance(aggregates, Mapping):
+            raise GraphError(f'{self!r} needs a name for each new column, as in {{"mean": sw.mean("temp")}}')
+        self._set_folds(checked_aggregates(self, aggregates))
+        self._layout = RowLayout(self, self._functions.folds, None, timed=False)
+        self._steps_back = [len(each.initial) - 1 if each.name == "previous" else 0 for each in aggregates.values()]
+        """For each fold: the `n` of `sw.previous`, or 0."""
+        self._set_reach(1 if over is None and all(self._steps_back) else over)
+        self._key = picker(self, "key", key)
+        self._set_key_expiry(expire_after)
+        self._advance_every(every, hold)
+        self.judges_rows = hold >= _HOLD  # then whole batches wait for one watermark, which a small hold cannot take
+        self._rows_at_once = 1 if any(map(is_users_fold, aggregates.values())) else _ROWS_AT_ONCE
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(Read(self._key, Use.KEY), *reads_of(self._fold)),
+            sends="rows",
+            adds=self._layout.names,
+            multiplies=False,
+            aggregates=self._fold,
+            lineage="recent rows",
+            by_arrival=not self._is_by_time,
+            order_remedy="let the rows of a key have different times",
+            sorts=True,
+            waits_for="frontier",
+            postpones=True,
+            sends_held=True,
+        )
+
+    def _set_reach(self, over: Any) -> None:
+        """Keep `over` as `_reach`: by how many rows or microseconds the first row of a frame may be before the last."""
+        seconds = seconds_if_duration(self, "over", over)
+        self._is_by_time = seconds is not over
+        if self._is_by_time:
+            self._reach = round(seconds_above_zero(self, "over", over) * 1e6)
+        elif isinstance(over, SupportsIndex) and not isinstance(over, bool) and int(over) >= 1:
+            self._reach = int(over) - 1
+        else:
+            raise GraphError(
+                f'{self!r}: over= needs a whole number of rows, such as 20, or a duration, such as "10min", not '
+                f"{show(over, 80)}; for all rows so far, use sw.Reduce"
+            )
+
+    def _set_folds(self, folds: dict[str, Fold[Any, Any]]) -> None:
+        self._folds = folds
+        self._functions = FrameFunctions(folds)
+        self._fold: Fold[Any, Any] = Fold(None, self._functions.add, parts=self._functions.folds)
+        """All folds as one, only to describe them."""
+
+    def _bind_expressions(self, bind: Bind) -> None:
+        self._set_folds({name: bound_fold(fold, bind) for name, fold in self._folds.items()})
+        if maker := getattr(self, "_row_maker", None):  # missing until a run has called `opened`
+            maker.read_with(self._fold)
+
+    # --- Rows ---
+
+    def opened(self) -> None:
+        """Start without rows."""
+        super().opened()
+        self._frames: dict[Any, Frame] = self._keep_by_key({}, Frame.saved)
+        self._in_line: deque[Entry] = deque()
+        self._overtaken: list[Entry] = []
+        self._added: deque[tuple[Entry, Values]] = deque()
+        """Each row with what its frame had seen when it was added."""
+        self._arrived = 0
+        """The last arrival number."""
+        self._most_frames = _FEW_KEYS
+        """With more frames than this, the old ones are looked for."""
+        self._row_maker = self._layout.maker(copy=None)
+        self._row_maker.read_with(self._fold)
+
+    def on_batch(self, port: str, batch: Batch) -> None:
+        """Read the items, and let them wait for the frontier if they have event times."""
+        self._row_maker.learn(batch.items)
+        if batch.times is None and not self._is_by_time:
+            self._hold_back(zip(each_item(self, batch.items, None), repeat(-inf)), room=inf)
+            self._advance_to(_BEFORE_ALL_TIMES)
+        else:
+            watermarks = watermarks_of(batch.times or ()) if self._outbox_for("on_batch").rows_behind else ()
+            self._hold_back(self._on_time(batch, watermarks), room=self._hold - self.holds)
+
+    def advanced(self, frontier: float) -> None:
+        """Send the rows that the frontier has passed."""
+        self._catch_up(frontier)
+
+    def woken(self, now: float) -> None:
+        """Send the rows that a failed run has left, and forget idle keys."""
+        self._advance_to(self._reached)
+        super().woken(now)
+
+    def finished(self) -> None:
+        """Send the rows that still wait."""
+        self._advance_to(inf)
+
+    def _hold_back(self, timed_items: Iterator[tuple[Any, float]], room: float) -> None:
+        key_of, read = self._key or no_key, self._functions.read
+        frames, in_line, number = self._frames, self._in_line, self._arrived
+        full_at_number = number + room
+        for item, time in timed_items:
+            try:
+                if number >= full_at_number:
+                    raise HoldFullError(self.name, self._hold, WAITING)
+                if (key := key_of(item)) not in frames:
+                    check_key(key)
+                row = item.copy() if type(item) is dict else row_of(item)
+                entry = getattr(time, "plain", time), number + 1, key, row, read(item)
+            except item_failure() as error:
+                self._reject(item, error, time if time > -inf else None)
+                continue
+            number += 1
+            if in_line and time < in_line[-1][0]:
+                heappush(self._overtaken, entry)
+            else:
+                in_line.append(entry)
+        self.holds += number - self._arrived
+        self._arrived = number
+
+    def _advance_to(self, reached: float) -> None:
+        do_in_turns(self, self._rolling(max(reached, _BEFORE_ALL_TIMES)))
+
+    def _rolling(self, until: float) -> Iterator[None]:
+        """Send the rows before the event time `until`. Yield often, so that other nodes get a turn."""
+        has_more = True
+        while has_more and not stopper_of(self).is_inside:
+            done: list[Entry] = []
+            has_more = self._roll_some(until, done)
+            if done:
+                self._send_rows(done)
+            yield
+        if not has_more and self._is_by_time and len(self._frames) > self._most_frames and not any(self._steps_back):
+            yield from self._forgetting_old_frames()
+
+    def _roll_some(self, until: float, done: list[Entry]) -> bool:
+        """Do a short piece of the work, and put the completed rows into `done`. Return whether more may be due.
+
+        This runs for each row, so it is one loop with few calls.
+        """
+        frames, in_line, overtaken, added = self._frames, self._in_line, self._overtaken, self._added
+        add, make_cells, is_by_time, reach = self._functions.add, self._row_maker.make, self._is_by_time, self._reach
+        touch = self._key_table.toucher()
+        for _ in range(self._rows_at_once):
+            if added and not (is_by_time and self._next_time() == added[0][0][0]):  # no further peer follows
+                entry, seen = added.popleft()
+                seen = self._with_peers(seen, frames[entry[2]])
+            elif not in_line:
+                return False
+            else:
+                entry = heappop(overtaken) if overtaken and overtaken[0] < in_line[0] else in_line.popleft()
+                time, _, key, _, values = entry
+                if time >= until:
+                    in_line.appendleft(entry)
+                    return False
+                if (frame := frames.get(key)) is None:
+                    frame = frames[key] = Frame(self._functions.nothing_seen(), [], [])
+                if touch is not None:
+                    touch(key)
+                try:
+                    place = round(time * 1e6) if is_by_time else frame.place + 1
+                    seen = add(frame, place - reach, place, values) or self._add_after_room(frame, place, values)
+                except item_failure() as error:
+                    if not self._stops_for(entry, error):
+                        continue
+                    seen = ()
+                if not seen:
+                    in_line.appendleft(entry)
+                    break
+                if is_by_time and (added or self._next_time() == time):
+                    added.append((entry, seen))
+                    continue
+            try:
+                entry[3].update(make_cells(None, seen))
+                done.append(entry)
+            except item_failure() as error:
+                if self._stops_for(entry, error):
+                    added.appendleft((entry, seen))
+                    break
+        return True
+
+    def _next_time(self) -> float:
+        """Return the event time of the earliest row that waits; infinity if there is none."""
+        if self._overtaken:
+            return min(self._overtaken[0][0], self._in_line[0][0])
+        return self._in_line[0][0] if self._in_line else inf
+
+    def _add_after_room(self, frame: Frame, place: int, values: Values) -> Any:
+        """Add a row to a frame from which others have to leave first. Return None if that needs a pause."""
+        for _ in range(self._rows_at_once):
+            if not frame.older or frame.back is None:
+                self._functions.turn_over(frame, self._rows_at_once)
+                if frame.newer:
+                    break
+            if seen := self._functions.add(frame, place - self._reach, place, values):
+                return seen
+        return None
+
+    def _with_peers(self, seen: Values, frame: Frame) -> Values:
+        """Return what a frame has seen by now, but with the previous values of the row that had `seen`."""
+        if seen is frame.seen:
+            return seen
+        return tuple([own if n else now for n, own, now in zip(self._steps_back, seen, frame.seen, strict=True)])
+
+    def _send_rows(self, done: list[Entry]) -> None:
+        times, _, keys, rows, _ = map(list, zip(*done, strict=True))
+        if self._key_expiry:
+            for key in dict.fromkeys(keys):
+                self._key_expiry.touch(key)
+        self.holds -= len(rows)
+        self.send("out", rows, times if times[0] > -inf else None)
+
+    def _stops_for(self, entry: Entry, error: BaseException) -> bool:
+        """Reject a row that has waited. If that would fail the run, return True instead: the row must stay."""
+        time, _, _, row, _ = entry
+        event_time = time if time > -inf else None
+        if stopper_of(self).stops_for(row, error, event_time):
+            return True
+        self.holds -= 1
+        self._reject(row, error, event_time)
+        return False
+
+    def _forgetting_old_frames(self) -> Iterator[None]:
+        """Forget the frames that no later row can reach. This is done whenever their number has doubled."""
+        start = self._reached * 1e6 - self._reach - 1
+        for key in list(self._frames):
+            if self._frames[key].place < start:
+                self._key_table.remove(key)
+            yield
+        self._most_frames = 2 * len(self._frames) + _FEW_KEYS
+
+    def _drop_idle_key(self, key: Any) -> bool:
+        return not self._added and super()._drop_idle_key(key)  # after a failure, those rows still need their frames
+
+    # --- Checkpoints, shards and views of the state ---
+
+    def made_with(self) -> dict[str, object]:
+        """Return the arguments that give the saved rows their meaning; none while there are no rows."""
+        if vars(self).get("_frames") == {} and not self.holds:  # it is absent until the node is opened
+            return {}
+        over = f"{self._reach / 1e6:.15g}s" if self._is_by_time else self._reach + 1
+        steps_back = [n for n in self._steps_back if n]
+        return {"aggregates": self._fold, "over": over, "key": self._key, "sw.previous's n": steps_back or None}
+
+    def key_for(self, port: str) -> Callable[[Any], Any] | None:
+        """Return the function that gives the key of an item."""
+        return self._key
+
+    @returns_copy
+    def snapshot(self) -> Any:
+        """Return the recent rows of each key, and the rows that wait."""
+        return {
+            "frames": self._table_with_ages(),
+            "waiting": [*self._in_line, *self._overtaken],
+            "added": list(self._added),
+            "arrived": self._arrived,
+            "reached": self._reached,
+            "columns": self._row_maker.snapshot(),
+        }
+
+    def restore(self, state: Any) -> None:
+        """Continue from a snapshot. It is copied, because frames and rows change in place."""
+        state = copy_state(state)
+        self._frames.update((key, Frame(*saved)) for key, saved in self._load_key_ages(state["frames"]).items())
+        self._in_line.extend(sorted(state["waiting"]))
+        self._added.extend(state["added"])
+        self._arrived, self._reached = state["arrived"], state["reached"]
+        self._row_maker.restore(state["columns"])
+        self.holds = len(self._in_line) + len(self._added)
+        if self._added or (self._in_line and self._in_line[0][0] == -inf):  # no watermark may come for these
+            self.wake_at(self.clock.now())
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        """Return a snapshot for each new shard of `deal`, made from the old shards' `states`."""
+        frames = super()._dealt([state["frames"] for state in states], deal)
+        waiting = deal.heaps((state["waiting"] for state in states), key_of=itemgetter(2))
+        added = deal.lists((state["added"] for state in states), key_of=lambda each: each[0][2])
+        return {
+            shard: {
+                "frames": frames[shard],
+                "waiting": waiting[shard],
+                "added": added[shard],
+                "arrived": len(waiting[shard]),
+                "reached": min(state["reached"] for state in states),  # so that the move makes no row late
+                "columns": learned_by_all(state["columns"] for state in states),
+            }
+            for shard in deal.shards
+        }
+
+    def _describe_stored(self, stored: Frame) -> Held:
+        """Describe a frame by the aggregates of its newest row, for users who inspect the state."""
+        return so_far(self._fold, stored.seen)._replace(items=stored.size)
+
+    def _waits_without_key(self) -> int:
+        return self.holds
