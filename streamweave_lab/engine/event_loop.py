@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any, Protocol
 from weakref import WeakValueDictionary
 
@@ -207,3 +208,11 @@ def in_kernel() -> bool:
     """Return whether this process is a Jupyter kernel."""
     kernel = sys.modules.get("ipykernel.kernelapp")
     return kernel is not None and kernel.IPKernelApp.initialized()
+
+
+async def is_set_within(seconds: float | None, wakeup: asyncio.Event) -> bool:
+    """Wait for the flag, for at most this many seconds; None sets no limit. Return whether it was set."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            return await wakeup.wait()
+    return False

@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, wait
 from contextlib import contextmanager
-from typing import Protocol, TypeVar
+from threading import Lock, RLock
+from typing import TypeVar
 
 from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.outages import BRIEFLY_MS, may_wait
@@ -23,14 +24,8 @@ _CONNECT_SECONDS = 1.0
 """Seconds for a new connection, which takes seven round trips with TLS and a password."""
 
 
-class _Lock(Protocol):
-    def acquire(self, blocking: bool = ..., timeout: float = ...) -> bool: ...
-
-    def release(self) -> None: ...
-
-
 @contextmanager
-def turn(lock: _Lock, where: str) -> Iterator[None]:
+def turn(lock: Lock | RLock, where: str) -> Iterator[None]:
     """Hold `lock`, by which threads take turns at the store that `where` names in messages.
 
     Raises: InUseError if another thread has it and this one must not wait.

@@ -1,6 +1,6 @@
 """Show the progress of `streamweave-lab run`: as a bar in a terminal, otherwise as lines for a log file.
 
-`watch` polls the run's Status, the document that describes the whole run, and passes it to a `View`, which is a `Bar`
+`watch` polls the run's Status, the document that describes the whole run, and passes it to a view, which is a `Bar`
 or `Lines`.
 """
 
@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Coroutine
+from contextlib import AbstractContextManager
 from math import isinf
-from typing import Any, Protocol
+from typing import Any
 
 from rich.console import Console
 from rich.progress import (
@@ -31,25 +32,12 @@ from streamweave_lab.status.shards.parts import is_of_standby
 SECONDS_BETWEEN_UPDATES = 0.25
 
 
-class View(Protocol):
-    """Shows one Status after another."""
-
-    def __enter__(self) -> View:
-        """Start to show."""
-
-    def __exit__(self, *_: object) -> None:
-        """Stop showing."""
-
-    def show(self, status: Status) -> None:
-        """Show a Status."""
-
-
-def progress_view(console: Console) -> View:
+def progress_view(console: Console) -> Bar | Lines:
     """Return a progress bar for a terminal; otherwise a view that prints a line for every 10 %."""
     return Bar(console) if console.is_terminal else Lines(console)
 
 
-async def watch(run: Run, wait_for_end: Coroutine[Any, Any, object], view: View) -> None:
+async def watch(run: Run, wait_for_end: Coroutine[Any, Any, object], view: Bar | Lines) -> None:
     """Show the progress of `run` until the coroutine `wait_for_end` has returned."""
     ended = asyncio.ensure_future(wait_for_end)
     with view:
@@ -100,16 +88,13 @@ class Bar:
         )
 
 
-class Lines:
+class Lines(AbstractContextManager["Lines"]):
     """Prints a line at the start, for every 10 %, when the state changes, and at the end."""
 
     def __init__(self, console: Console) -> None:
         self._console = console
         self._printed_stage: tuple[str, int] | None = None
         """The run's state and the tenths that were done, as of the last line; None before the first."""
-
-    def __enter__(self) -> Lines:
-        return self
 
     def __exit__(self, *_: object) -> None:
         pass

@@ -23,7 +23,7 @@ from rich.console import Console
 from streamweave_lab.actor import SIGNAL_BY_ACTOR, acting
 from streamweave_lab.cli.errors import as_cli_options
 from streamweave_lab.cli.service.progress_bar import progress_view, watch
-from streamweave_lab.cli.service.serving import Serving, event_adder
+from streamweave_lab.cli.service.serving import Serving
 from streamweave_lab.cli.service.signals import OnTerm, handle_signals
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.events.abandoned import keep_exit_code
@@ -222,8 +222,7 @@ class Headless:
         """Turn on the optional services of the run. If that or the block fails, stop the run."""
         try:
             if self.drain_warning:
-                add_event = event_adder(run)
-                add_event("run.drains_on_term", self.drain_warning, level="warning")
+                run._tell("run.drains_on_term", self.drain_warning, level="warning")
             if self.history is not None:
                 run.keep_history(self.history)
             if self.watch_config:

@@ -12,11 +12,11 @@ import secrets
 import socket
 import stat
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from streamweave_lab.config.text import reason_of
@@ -53,7 +53,7 @@ class Serving:
         """Raise what `begin` would raise for the run `name`, but before that run is started."""
         from streamweave_lab.http.server.server import check
 
-        check(name, self.host, self.port, **self._file_arguments)
+        check(name, self.host, self.port, token_file=self.token_file, certfile=self.cert, keyfile=self.key)
 
     def begin(self, run: LocalRun | ClusterRun, verify: float = 0.0) -> Server:
         """Start the server of `run`.
@@ -69,7 +69,15 @@ class Serving:
         if self.advertised and (hosts or _is_loopback(self.host)):  # else the server accepts every name
             hosts += (urlsplit(self.advertised).hostname or "",)
         try:
-            return run.serve(self.host, self.port, verify=verify, hosts=hosts, **self._file_arguments)
+            return run.serve(
+                self.host,
+                self.port,
+                verify=verify,
+                hosts=hosts,
+                token_file=self.token_file,
+                certfile=self.cert,
+                keyfile=self.key,
+            )
         except ValueError as error:
             raise ConfigError("--serve", (str(error),)) from None
 
@@ -82,18 +90,11 @@ class Serving:
         url = urlsplit(server.url)
         return f"{url.scheme}://{socket.gethostname()}:{url.port}"
 
-    @property
-    def _file_arguments(self) -> dict[str, Any]:
-        """The files that were given, by the names of the server's arguments."""
-        files = {"token_file": self.token_file, "certfile": self.cert, "keyfile": self.key}
-        return {name: file for name, file in files.items() if file is not None}
-
     def announce(self, run: LocalRun | ClusterRun, server: Server) -> None:
         """Add events to `run` that say where it is served and whether its token is weak, but never the token."""
-        add_event = event_adder(run)
-        add_event("server.started", self._describe_access(server))
+        run._tell("server.started", self._describe_access(server))
         for weakness in self._weaknesses(server):
-            add_event("server.weak_token", f"warning: {weakness}", level="warning")
+            run._tell("server.weak_token", f"warning: {weakness}", level="warning")
 
     def _describe_access(self, server: Server) -> str:
         """Return a sentence about where the run is served, and which token a client needs."""
@@ -147,8 +148,3 @@ def create_token_file(path: Path) -> bool:
         message = f"the token cannot be written to {path}: {reason_of(error)}; make room there, and start again"
         raise OSError(error.errno, message) from error
     return True
-
-
-def event_adder(run: LocalRun | ClusterRun) -> Callable[..., object]:
-    """Return the function that adds an event to a run."""
-    return run.execution.events.add if isinstance(run, LocalRun) else run.tell

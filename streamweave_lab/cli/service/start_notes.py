@@ -11,7 +11,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from threading import Thread
 from typing import Any, Self
@@ -157,7 +157,5 @@ class StartNotes:
                 if record_storage is not None:  # else this store keeps no record
                     self._note = StartNote(record_storage)
             if self._note is not None:
-                try:
+                with closing(self._note):
                     write(self._note)
-                finally:
-                    self._note.close()

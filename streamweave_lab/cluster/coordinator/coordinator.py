@@ -44,6 +44,7 @@ from streamweave_lab.cluster.resuming import backups
 from streamweave_lab.cluster.resuming.beginning import Beginning
 from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.config.secrets import Secrets
+from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.events.recording import Recording
 from streamweave_lab.engine.execution_parts import Reloads
@@ -200,8 +201,7 @@ class Coordinator:
 
     async def rest(self, seconds: float) -> None:
         """Wait for so long, or until the orders have changed."""
-        with suppress(TimeoutError):
-            await asyncio.wait_for(self._orders_changed.wait(), seconds)
+        await is_set_within(seconds, self._orders_changed)
         self._orders_changed.clear()
 
     # --- The life of the run ---

@@ -34,6 +34,7 @@ from streamweave_lab.cluster.shard.pacing.pacer import Pacer
 from streamweave_lab.cluster.shard.tables import ClusterRecord, ShardLog, ShardRecord, Wanted
 from streamweave_lab.cluster.shard.writer import ShardWriter
 from streamweave_lab.config.model import Config
+from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
@@ -296,8 +297,7 @@ class HostedShard:
             if self._wanted == "stop" or SYSTEM_CLOCK.now() - host.heard_at > _LONGEST_WAIT_SECONDS:
                 run.execution.stop()
             self.changed.clear()
-            with suppress(TimeoutError):
-                await asyncio.wait_for(self.changed.wait(), 0.0 if run.settled else _RETRY_SECONDS)
+            await is_set_within(0.0 if run.settled else _RETRY_SECONDS, self.changed)
 
     async def _run_once(self, record: ClusterRecord, taken_row: ShardRecord) -> bool:
         """Run the shard in one epoch. Return whether to start it again."""
@@ -364,9 +364,8 @@ class HostedShard:
                 self.changed.clear()
                 await self._follow_orders(run)
                 if not run.settled:
-                    with suppress(TimeoutError):  # during a move, look whether the store has gone away
-                        async with asyncio.timeout(_RETRY_SECONDS if self.is_moving else None):
-                            await self.changed.wait()
+                    # During a move, look whether the store has gone away.
+                    await is_set_within(_RETRY_SECONDS if self.is_moving else None, self.changed)
         finally:
             commits.cancel()
             self._host.reader.remove(blocks)

@@ -139,10 +139,9 @@ class ShardLog:
         with suppress(StateError), self.store.reading() as db:
             newest = max(self.store._newest_ids_in(db, self.graph))  # of two ids: without workers, and of any shard
             row = db.execute("SELECT graph FROM streamweave_checkpoints WHERE id = ?", (newest,)).fetchone()
-            if row is None:
-                return None
-            (saved_under,) = row  # the name of the graph, or of one of its shards
-            return self.store.read_in(db, saved_under, newest)
+            if row is not None:
+                (saved_under,) = row  # the name of the graph, or of one of its shards
+                return self.store.read_in(db, saved_under, newest)
         return None
 
     def begin(

@@ -26,6 +26,7 @@ from streamweave_lab.engine.profiling.sources import Source, own_sources
 from streamweave_lab.graph.code.instructions import instructions_of, with_inner
 from streamweave_lab.graph.code.origins import is_installed
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.grouping import grouped
 
 _NEVER_SENT = frozenset(
     {__name__.partition(".")[0], "__main__", "cloudpickle", "dask", "distributed", *sys.stdlib_module_names}
@@ -210,9 +211,7 @@ def _was_edited(module: ModuleType | None, sent: SentModule) -> bool:
     if not is_plain or sent.text is None or (compiled := _compile(sent.text)) is None:
         return False
     # The digests of the bytecode, by qualified name. Several functions may have one name.
-    digests_in_file: dict[str, list[str]] = {}
-    for code in with_inner(compiled):
-        digests_in_file.setdefault(code.co_qualname, []).append(instructions_of(code).digest)
+    digests_in_file = grouped((code.co_qualname, instructions_of(code).digest) for code in with_inner(compiled))
     # The globals of the module, and the members of its classes.
     members = [*vars(module).values()]
     members += [member for each in members if isinstance(each, type) for member in vars(each).values()]

@@ -11,10 +11,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from contextlib import suppress
 from random import SystemRandom
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.events.event_log import Observing
 from streamweave_lab.errors import RemoteError, UnreachableError
 from streamweave_lab.http.client.client import BusyError, RefusedRequest, StandbyError
@@ -159,7 +159,8 @@ class StatusPoller:
                 pause = await self._poll_once()
                 if not self.settled:
                     self._is_in_long_sleep = pause >= UNWATCHED_SECONDS and self._last_error is None
-                    await self._sleep(pause)
+                    self._wake.clear()
+                    await is_set_within(pause, self._wake)
         finally:
             self._finished.set()
 
@@ -186,12 +187,6 @@ class StatusPoller:
         longest_pause = min(FIRST_RETRY * 2**doublings, LONGEST_RETRY)
         pause: float = longest_pause * SystemRandom().uniform(0.5, 1.0)  # spreads the clients that lost the process
         return pause
-
-    async def _sleep(self, seconds: float) -> None:
-        self._wake.clear()
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._wake.wait()
 
     def accept(self, status: Status) -> None:
         """Make `status` the latest, and notify observers. Raises: UnreachableError if it is that of another graph."""

@@ -12,10 +12,10 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator
-from contextlib import suppress
 from math import inf
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.protocol import BasicRun
 from streamweave_lab.http.problems import to_json
 from streamweave_lab.status.document import EventStatus
@@ -107,11 +107,3 @@ class EventFeed:
     def _set_wakeups(self) -> None:
         for wakeup in self.wakeups:
             wakeup.set()
-
-
-async def is_set_within(seconds: float, wakeup: asyncio.Event) -> bool:
-    """Wait for the flag, for at most this many seconds. Return whether it was set."""
-    with suppress(TimeoutError):
-        async with asyncio.timeout(seconds):
-            return await wakeup.wait()
-    return False

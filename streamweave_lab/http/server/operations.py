@@ -18,10 +18,10 @@ from typing import Any, Protocol
 
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.protocol import BasicRun, Verb
 from streamweave_lab.engine.verbs.requests import Arguments
 from streamweave_lab.http.problems import Problem, problem_of, to_jsonable
-from streamweave_lab.http.server.event_stream import is_set_within
 from streamweave_lab.status.document import Status
 from streamweave_lab.threads import soon_on
 
@@ -163,7 +163,7 @@ class Operations:
         operation = Operation(secrets.token_hex(8), verb, asked_at, future)
         self.by_id[operation.id] = operation
         loop = asyncio.get_running_loop()
-        future.add_done_callback(lambda _: _end_on(loop, operation))
+        future.add_done_callback(lambda _: soon_on(loop, operation.end, _problem_if_failed(operation)))  # any thread
         if verb == "tap":
             loop.call_later(MAX_TAP_SECONDS, future.cancel)
         return operation
@@ -189,11 +189,6 @@ class Operations:
         ended = [operation_id for operation_id, each in self.by_id.items() if each.has_ended]
         for operation_id in ended[: max(0, len(self.by_id) - MAX_KEPT)]:
             del self.by_id[operation_id]
-
-
-def _end_on(loop: asyncio.AbstractEventLoop, operation: Operation) -> None:
-    """Have the server's `loop` end an operation that the run has answered. Any thread may call this."""
-    soon_on(loop, operation.end, _problem_if_failed(operation))
 
 
 def _problem_if_failed(operation: Operation) -> Problem | None:

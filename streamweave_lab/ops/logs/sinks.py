@@ -36,21 +36,10 @@ Sink = str | os.PathLike[str] | Stream | Callable[[str], object]
 """The types that a user may give as the destination of a log."""
 
 
-class OpenSink(Protocol):
-    """Writes one line after another. Each call may block or raise."""
-
-    name: str
-    """The name of the place, for messages."""
-
-    def write(self, line: str, /) -> object:
-        """Write a line, which is given without its line break."""
-
-    def close(self) -> None:
-        """Close the file, if `open_sink` has opened one."""
-
-
-def open_sink(sink: Sink) -> OpenSink:
+def open_sink(sink: Sink) -> FileSink | FunctionSink:
     """Return the sink, ready to be written to. Raises: TypeError for another type; OSError if a file cannot be opened.
+
+    Its `write` takes a line without the line break, and may block or raise. Its `name` is for messages.
 
     Standard output and error are written through their file descriptors, without Python's buffer. Otherwise a thread
     that writes to a pipe which nobody reads would keep the buffer's lock, and the interpreter would abort at its end.

@@ -56,7 +56,7 @@ from streamweave_lab.state.store import (
     old_id_text,
 )
 from streamweave_lab.state.store_lock import first_answer, turn
-from streamweave_lab.state.stores.folder_files import Files, LocalFiles, RemoteFiles
+from streamweave_lab.state.stores.folder_files import LocalFiles, RemoteFiles
 from streamweave_lab.state.stores.piece_logs.in_folders import LogFolders
 from streamweave_lab.state.stores.piece_logs.stored_form import PieceReader
 from streamweave_lab.state.stores.url_lease import RemoteLease
@@ -195,7 +195,6 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
         name = ".record" + ("" if self.shard is None else f".shard_{self.shard}")
         if isinstance(self._files, LocalFiles):
             return FolderRecordStorage(self._files.base / name)
-        assert isinstance(self._files, RemoteFiles)  # noqa: S101 - there is no third kind
         return RemoteRecordStorage(self._files, name, self.base)
 
     def close(self) -> None:
@@ -205,7 +204,6 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
         name = f".held-{file_name_for(graph)}" + ("" if self.shard is None else f".shard_{self.shard}")
         if isinstance(self._files, LocalFiles):
             return LocalLease(self._files.base / name, graph, self.base, self.write, alive)
-        assert isinstance(self._files, RemoteFiles)  # noqa: S101 - there is no third kind
         return RemoteLease(self._files, name, graph, self.base, self.write, self._withdraw, alive)
 
     def _withdraw(self, number: int) -> None:
@@ -393,7 +391,7 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
         self._newly_held.discard(graph)
 
 
-def _files_at(base: str, options: Mapping[str, Any]) -> Files:
+def _files_at(base: str, options: Mapping[str, Any]) -> LocalFiles | RemoteFiles:
     if base.startswith("file://"):
         path = base.removeprefix("file://")
         has_drive = sys.platform == "win32" and path[2:3] == ":"  # as in file:///C:/checkpoints

@@ -143,22 +143,9 @@ class SqliteStore(TransactionalStore):
 
     # --- Transactions ---
 
-    @contextmanager
-    def _reading(self) -> Iterator[sqlite3.Connection]:
+    def _reading(self) -> AbstractContextManager[sqlite3.Connection]:
         """Read everything as of one moment, whatever another process writes and prunes meanwhile."""
-        with turn(self._lock, self._where):  # holds the lock; raises InUseError if this thread may not wait for it
-            try:
-                db = self._connection()
-                db.execute("BEGIN")
-                try:
-                    yield db
-                finally:
-                    if db.in_transaction:
-                        db.execute("ROLLBACK")
-            except (sqlite3.Error, UnicodeDecodeError, OSError) as error:
-                raise store_error(self.path, "read", error) from error
-            finally:
-                self._close_if_idle()
+        return self._begun("BEGIN", "read")
 
     @contextmanager
     def _writing(self, action: str, *, alone: bool = True, empty_wal: bool = True) -> Iterator[sqlite3.Connection]:
@@ -166,23 +153,28 @@ class SqliteStore(TransactionalStore):
 
         The base class passes `alone` to exclude other writers. It is ignored, as SQLite has only one at a time anyway.
         """
-        with turn(self._lock, self._where):
+        with self._begun("BEGIN IMMEDIATE", action) as db:  # so that no other process takes the same id
+            # This is done here and not when the file is opened, because a reader must change nothing.
+            if self._upgraded_connection is not db:
+                _create_tables_for_pieces(db)
+            yield db
+            db.execute("COMMIT")
+            self._upgraded_connection = db
+            if empty_wal:
+                _empty_wal(db)
+
+    @contextmanager
+    def _begun(self, begin: str, action: str) -> Iterator[sqlite3.Connection]:
+        """Begin a transaction with the statement `begin`, and roll it back unless the block commits it."""
+        with turn(self._lock, self._where):  # holds the lock; raises InUseError if this thread may not wait for it
             try:
                 db = self._connection()
-                db.execute("BEGIN IMMEDIATE")  # so that no other process takes the same id
+                db.execute(begin)
                 try:
-                    # This is done here and not when the file is opened, because a reader must change nothing.
-                    if self._upgraded_connection is not db:
-                        _create_tables_for_pieces(db)
                     yield db
-                    db.execute("COMMIT")
-                    self._upgraded_connection = db
-                    if empty_wal:
-                        _empty_wal(db)
-                except BaseException:
+                finally:
                     if db.in_transaction:  # a full disk may have rolled it back already
                         db.execute("ROLLBACK")
-                    raise
             except (sqlite3.Error, UnicodeDecodeError, OSError) as error:
                 raise store_error(self.path, action, error) from error
             finally:

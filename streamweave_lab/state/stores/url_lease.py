@@ -18,31 +18,18 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from threading import Event, Lock, Thread
-from typing import Protocol
 from weakref import ref
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StoreHeldError
 from streamweave_lab.state.lease import Lease, LeaseOwner, Write, is_recent, process_identity
 from streamweave_lab.state.store import Checkpoint, Info
+from streamweave_lab.state.stores.folder_files import RemoteFiles
 
 LEASE_SECONDS = 60.0
 """Seconds after the last sign of life until a lease is free."""
 RENEW_SECONDS = 15.0
 """Seconds between two signs of life."""
-
-
-class SmallFiles(Protocol):
-    """Small files next to the checkpoints. Every method may raise OSError."""
-
-    def read(self, path: str) -> bytes | None:
-        """Return the content of a file; None if there is none."""
-
-    def write(self, path: str, content: bytes) -> None:
-        """Write a file, replacing an existing one."""
-
-    def delete(self, path: str) -> None:
-        """Delete a file, if it exists."""
 
 
 class RemoteLease(Lease):
@@ -54,7 +41,7 @@ class RemoteLease(Lease):
 
     def __init__(
         self,
-        files: SmallFiles,
+        files: RemoteFiles,
         name: str,
         graph: str,
         what: str,

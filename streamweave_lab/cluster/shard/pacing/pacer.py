@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from contextlib import suppress
 from math import inf
 from statistics import median
 from typing import TYPE_CHECKING
@@ -27,7 +26,7 @@ from streamweave_lab.cluster.shard.pacing.changes import ChangeDetector
 from streamweave_lab.cluster.shard.pacing.contention import Contention
 from streamweave_lab.cluster.shard.pacing.idle import CONFIRM_SECONDS, IdlePeriod, IdleShards
 from streamweave_lab.engine.core.interfaces import NO_ITEM
-from streamweave_lab.engine.event_loop import scheduler_of
+from streamweave_lab.engine.event_loop import is_set_within, scheduler_of
 from streamweave_lab.engine.lifecycle import State
 
 if TYPE_CHECKING:
@@ -166,7 +165,8 @@ class _CommitLoop:
                 seconds = await self._commit_if_due()
                 self._pass_on_readings()  # not sooner, because a Send that is woken makes the worker seem busy
                 self._publish_progress_if_due()
-                await self._sleep(min(seconds, _EARLY_SECONDS) if self._outgoing.is_full else seconds)
+                longest = _EARLY_SECONDS if self._outgoing.is_full else COMMIT_SECONDS
+                await is_set_within(min(seconds, longest), self._wakeup)
         finally:
             self._end_idle()
         raise self._blocks.error
@@ -174,11 +174,6 @@ class _CommitLoop:
     def _wake_on_run_event(self, event: EventStatus) -> None:
         if event.event.startswith("run."):  # it has started or resumed, or a drain has begun
             self._wakeup.set()
-
-    async def _sleep(self, seconds: float) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(min(seconds, COMMIT_SECONDS)):
-                await self._wakeup.wait()
 
     async def _commit_if_due(self) -> float:
         """Commit if that is due. Return the seconds until the next check."""
