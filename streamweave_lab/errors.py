@@ -190,7 +190,8 @@ class NoEventTimeError(StreamweaveError):
         self.node = node
         message = (
             f"{node!r} needs event times, but this item has none; "
-            f"give its source a time=: the name of a field, or a function of an item"
+            f"give its source a time=: the name of a field, or a function of an item; "
+            f"if the time is known only after a step, draw a sw.SetTime behind that step"
         )
         super().__init__(f"{message}; {other_remedy}" if other_remedy else message)
 

@@ -84,6 +84,11 @@ def event_seconds(columns: Columns, time: Callable[[Any], Any], ahead: float | N
     # A batch is a selection of the rows of a Block, which may have the times of all its rows already.
     if (known := columns.block.seconds) is not None:
         return known[columns.places]  # the indexes of these rows in their Block
+    return read_seconds(columns, time, ahead)
+
+
+def read_seconds(columns: Columns, time: Callable[[Any], Any], ahead: float | None) -> Array:
+    """Do what `event_seconds` does, whatever times the source has given these rows."""
     named = named_time_of(time)  # the expression and the zone, if `time=` was given by a field's name
     if named is None:
         raise NeedsRows("time= is a function")

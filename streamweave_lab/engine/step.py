@@ -253,8 +253,8 @@ class Stepper:
         """Return how far the step has come. A shard goes by its own sources, because its sinks wait for others."""
         if self._run.graph.cluster_run is None:
             return self._core.progress.time
-        timed = [source for source in self._core.sources if _moves_event_time(source)]
-        return min((source.promised for source in timed), default=None)  # `promised` is its last watermark
+        timed = [time for source in self._core.sources for time in _watermarks_moved_by(source)]
+        return min(timed, default=None)
 
     async def _bring_in(self, gates: list[SourceGate], target: StepTarget, brought: int) -> tuple[int, str | None]:
         """Let the first source that has items bring some in. Return how many, or why there were none."""
@@ -301,12 +301,16 @@ class Stepper:
         return True
 
     def _candidates(self, gates: list[SourceGate], target: StepTarget) -> list[SourceGate]:
-        """Return the sources to ask, in order: round-robin, or only the one that holds the frontier back."""
+        """Return the sources to ask, in order: round-robin, or only those that hold the frontier back."""
         if target.until is None:
             rotated = gates[self._last_source + 1 :] + gates[: self._last_source + 1]
             return [gate for gate in rotated if not gate.runner.source.gives_marks]
-        timed = [gate for gate in gates if _moves_event_time(gate.runner)]
-        return sorted(timed, key=lambda gate: gate.runner.promised)[:1]
+        timed = [gate for gate in gates if _watermarks_moved_by(gate.runner)]
+        slowest = sorted(timed, key=lambda gate: min(_watermarks_moved_by(gate.runner)))[:1]
+        # Several sources may feed one SetTime.
+        stampers = {each for gate in slowest for each in gate.runner.stampers}
+        feeding = [gate for gate in timed if stampers.intersection(gate.runner.stampers)]
+        return sorted(feeding, key=lambda gate: gate.runner.items_out["out"])
 
     async def _let_in(self, gate: SourceGate, limit: int | None) -> tuple[int, str | None]:
         """Give one source a turn, and process everything that follows.
@@ -378,9 +382,9 @@ def _is_reading(source: SourceRunner) -> bool:
     return isinstance(source, PacedAsyncRunner) and not source.finished and source.assess() is not BLOCKED
 
 
-def _moves_event_time(source: SourceRunner) -> bool:
-    """Return whether the frontier waits for this source."""
-    return source.source.time is not None and not source.finished and not source.idle
+def _watermarks_moved_by(source: SourceRunner) -> list[float]:
+    """Return the watermarks for which the frontier waits, and which this source moves: its own, or a SetTime's."""
+    return [each.promised for each in source.stampers if each.moves_event_time and not source.finished]
 
 
 def _reassess_sources(core: Core) -> None:

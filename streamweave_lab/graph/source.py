@@ -28,30 +28,8 @@ _BUILT_IN_MODULES = tuple(f"{MODULE_PREFIX}{name}." for name in ("connector_base
 _TIMING = ("lag", "idle_after")
 
 
-class Source(Node, Outlet[O_co]):
-    """A node that brings items in. Define `poll`, and `seek` if a resumed run can continue where the last one ended.
-
-    ```python
-    class Countdown(sw.Source[int]):
-        def __init__(self, name: str, start: int) -> None:
-            super().__init__(name)
-            self.start = start
-
-        def poll(self, limit: int) -> object:
-            left = self.start - self.position
-            if left == 0:
-                return sw.END
-            items = [left - n for n in range(min(left, limit))]
-            self.position += len(items)
-            return items
-
-        def seek(self, position: int) -> None:
-            self.position = position
-    ```
-    """
-
-    out: Out[O_co]
-    error: Out[Failure[Any]]
+class TimeOrigin(Node):
+    """A node at which event times and watermarks begin: a source, or a SetTime. Both have these options."""
 
     time: Any = None
     """A function that returns the event time of an item in seconds, or None if items have no event time.
@@ -87,6 +65,74 @@ class Source(Node, Outlet[O_co]):
     gives_marks: bool = False
     """Whether `poll` returns batches with event times, and watermarks, instead of items. For built-in sources."""
 
+    def advance_when_silent(self, *, after: Duration) -> Self:
+        """Make event time move on with the clock once this source has had no item for `after` seconds. Return it.
+
+        All windows downstream then close without waiting for another item, and items that come for them afterwards are
+        late. The watermark stays `lag` behind, and is updated about once a second or more often.
+
+        A pause, backpressure, a restart of the source and downtime do not count as silence. After them, the source
+        waits `after` seconds again. Nothing moves before the first item, so give the source `idle_after=` too if it
+        must not hold back others. On shards, each part of a source counts its own silence; the parts of a folder or
+        of another source in splits also follow each other's progress.
+
+        Raises: GraphError if the source has no `time`, or `after` is not a duration above 0.
+        """
+        if self.time is None:
+            raise GraphError(f"{self!r}: advance_when_silent needs event times; add time=")
+        seconds = seconds_if_duration(self, "after=", after)
+        if not _is_number(seconds) or not 0 < seconds < inf:
+            raise GraphError(f"{self!r}: after= must be a number of seconds above 0, not {show(after, 80)}")
+        self._advances_after = float(seconds)
+        return self
+
+    def _tunable_arguments(self) -> dict[str, float | None]:
+        """Return `lag` and `idle_after` if there are event times, but not one that is a property. Infinity is None."""
+        try:
+            if self.time is None or self.gives_marks:
+                return {}
+            in_seconds = written_options(self)
+        except user_failure():  # the start of a run reports what is wrong with the source
+            return {}
+        arguments: dict[str, float | None] = {}
+        for name in _TIMING:
+            value = in_seconds.get(name, getattr_static(self, name))
+            if _is_number(value) and value == inf:
+                arguments[name] = None
+            else:
+                arguments |= {name: value} if name in in_seconds else self._plain_arguments(name)
+        return arguments
+
+    def _tune(self, changes: Mapping[str, float | None]) -> None:
+        self._endless |= {name for name in _TIMING if name in changes and getattr(self, name) == inf}
+        super()._tune({**changes, **{name: inf for name in self._endless if changes.get(name, 0) is None}})
+
+
+class Source(TimeOrigin, Outlet[O_co]):
+    """A node that brings items in. Define `poll`, and `seek` if a resumed run can continue where the last one ended.
+
+    ```python
+    class Countdown(sw.Source[int]):
+        def __init__(self, name: str, start: int) -> None:
+            super().__init__(name)
+            self.start = start
+
+        def poll(self, limit: int) -> object:
+            left = self.start - self.position
+            if left == 0:
+                return sw.END
+            items = [left - n for n in range(min(left, limit))]
+            self.position += len(items)
+            return items
+
+        def seek(self, position: int) -> None:
+            self.position = position
+    ```
+    """
+
+    out: Out[O_co]
+    error: Out[Failure[Any]]
+
     position: int = 0
     """How many items this source has brought in. Count them in `poll` if you define `seek`."""
 
@@ -117,27 +163,6 @@ class Source(Node, Outlet[O_co]):
         """
         raise NotImplementedError(f"{type(self).__name__} must define poll")
 
-    def advance_when_silent(self, *, after: Duration) -> Self:
-        """Make event time move on with the clock once this source has had no item for `after` seconds. Return it.
-
-        All windows downstream then close without waiting for another item, and items that come for them afterwards are
-        late. The watermark stays `lag` behind, and is updated about once a second or more often.
-
-        A pause, backpressure, a restart of the source and downtime do not count as silence. After them, the source
-        waits `after` seconds again. Nothing moves before the first item, so give the source `idle_after=` too if it
-        must not hold back others. On shards, each part of a source counts its own silence; the parts of a folder or
-        of another source in splits also follow each other's progress.
-
-        Raises: GraphError if the source has no `time`, or `after` is not a duration above 0.
-        """
-        if self.time is None:
-            raise GraphError(f"{self!r}: advance_when_silent needs event times; add time=")
-        seconds = seconds_if_duration(self, "after=", after)
-        if not _is_number(seconds) or not 0 < seconds < inf:
-            raise GraphError(f"{self!r}: after= must be a number of seconds above 0, not {show(after, 80)}")
-        self._advances_after = float(seconds)
-        return self
-
     def parts(self, number: int) -> Sequence[Source[O_co]]:
         """Return at most `number` sources that together bring in the items of this one, each exactly once.
 
@@ -155,27 +180,6 @@ class Source(Node, Outlet[O_co]):
     def seek(self, position: int) -> None:
         """Continue from `position`. Raises: NotImplementedError if this source cannot go back."""
         raise NotImplementedError(f"{self.kind} cannot be replayed: it does not define seek(position)")
-
-    def _tunable_arguments(self) -> dict[str, float | None]:
-        """Return `lag` and `idle_after` if there are event times, but not one that is a property. Infinity is None."""
-        try:
-            if self.time is None or self.gives_marks:
-                return {}
-            in_seconds = written_options(self)
-        except user_failure():  # the start of a run reports what is wrong with the source
-            return {}
-        arguments: dict[str, float | None] = {}
-        for name in _TIMING:
-            value = in_seconds.get(name, getattr_static(self, name))
-            if _is_number(value) and value == inf:
-                arguments[name] = None
-            else:
-                arguments |= {name: value} if name in in_seconds else self._plain_arguments(name)
-        return arguments
-
-    def _tune(self, changes: Mapping[str, float | None]) -> None:
-        self._endless |= {name for name in _TIMING if name in changes and getattr(self, name) == inf}
-        super()._tune({**changes, **{name: inf for name in self._endless if changes.get(name, 0) is None}})
 
     def _goes_back(self) -> bool:
         """Return whether a resumed run gets the items again that came after its checkpoint."""
@@ -230,13 +234,13 @@ class AsyncSource(Source[O_co]):
         raise NotImplementedError(f"{type(self).__name__} must define stream")
 
 
-def lag_and_idle_after(source: Source[Any], lag: Duration, idle_after: Duration | None) -> tuple[float, float | None]:
+def lag_and_idle_after(source: TimeOrigin, lag: Duration, idle_after: Duration | None) -> tuple[float, float | None]:
     """Return these arguments of a source in seconds. Raises: GraphError unless each is a duration of 0 or more."""
     lag = seconds_from_zero(source, "lag", lag)
     return lag, None if idle_after is None else seconds_from_zero(source, "idle_after", idle_after)
 
 
-def written_options(source: Source[Any]) -> dict[str, Any]:
+def written_options(source: TimeOrigin) -> dict[str, Any]:
     """Convert the attributes that a source may have in a short form: `time = "at"` and `lag = "5min"`.
 
     Return the function or the seconds by the name of each attribute that needed converting.
@@ -255,7 +259,7 @@ def written_options(source: Source[Any]) -> dict[str, Any]:
     return converted
 
 
-def ahead_of(source: Source[Any]) -> float | None:
+def ahead_of(source: TimeOrigin) -> float | None:
     """Return how many seconds an event time of this source may be in the future; None if there is no limit.
 
     A user's own source may have an attribute `ahead` with another meaning. So it counts only if the source sets

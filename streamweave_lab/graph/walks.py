@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
-from streamweave_lab.graph.source import Source, written_options
+from streamweave_lab.graph.source import Source, TimeOrigin, written_options
 from streamweave_lab.grouping import grouped
 
 if TYPE_CHECKING:
@@ -62,22 +62,39 @@ def sources_before(graph: Graph, name: str) -> list[Source[Any]]:
     return [node for node in nodes_before(graph, name) if isinstance(node, Source)]
 
 
+def edges_from_origins(graph: Graph, *names: str) -> list[Edge]:
+    """Return the edges by which event times and watermarks reach these nodes. None lies before a SetTime."""
+    return edges_before(graph, *names, follows=lambda edge: not isinstance(edge.source.node, TimeOrigin))
+
+
+def edges_with_times_of(edges: Iterable[Edge], origin: str) -> list[Edge]:
+    """Return the edges to the nodes that go on with the event times of a source or SetTime, the nearest first."""
+    keeping = [edge for edge in edges if not isinstance(edge.target.node, TimeOrigin)]
+    return [edge for edge, _ in edges_after(keeping, origin, None, lambda *_: None)]
+
+
+def time_origins(graph: Graph, *names: str) -> list[TimeOrigin]:
+    """Return the sources and SetTimes whose event times, if any, reach these nodes, in the order of the graph."""
+    senders = {edge.source.node.name for edge in edges_from_origins(graph, *names)}
+    return [node for node in graph if node.name in senders and isinstance(node, TimeOrigin)]
+
+
 class Upstream(NamedTuple):
     """The sources before a node, and whether their streams meet."""
 
     lags: dict[str, float]
-    """The lag in seconds, by the name of each source that has event times."""
+    """The lag in seconds, by the name of each source or SetTime whose event times get there."""
     is_mixed: bool
     """Whether streams meet at the node or before it."""
 
 
 def upstream_of(graph: Graph, name: str) -> Upstream:
     """Return what lies before the node with this name."""
-    lags = {source.name: _lag_seconds(source) for source in sources_before(graph, name) if source.time is not None}
-    receivers = [edge.target.node.name for edge in edges_before(graph, name)]
+    lags = {source.name: _lag_seconds(source) for source in time_origins(graph, name) if source.time is not None}
+    receivers = [edge.target.node.name for edge in edges_from_origins(graph, name)]
     return Upstream(lags, is_mixed=len(set(receivers)) < len(receivers))
 
 
-def _lag_seconds(source: Source[Any]) -> float:
+def _lag_seconds(source: TimeOrigin) -> float:
     converted = written_options(source)  # has "lag", in seconds, only if `source.lag` is in a form such as "5min"
     return float(converted.get("lag", source.lag) or 0)

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.reshaping.select import Select
     from streamweave_lab.operators.rolling.rolling import Rolling, previous
     from streamweave_lab.operators.route import Iterate, Route
+    from streamweave_lab.operators.set_time import SetTime
     from streamweave_lab.operators.sinks import Collect, Count, ForEach, Latest
     from streamweave_lab.operators.take import Deduplicate, Sample, Take
     from streamweave_lab.operators.top_k import Ranking, TopK
@@ -85,6 +86,7 @@ __all__ = [
     "Route",
     "Sample",
     "Select",
+    "SetTime",
     "Take",
     "Throttle",
     "Timer",
@@ -115,6 +117,7 @@ _NAMES_BY_MODULE = {
     "combining.enrich": ("Enrich",),
     "combining.join": ("IntervalJoin", "WindowJoin"),
     "keyed.keyed_step": ("KeyedStep", "Timer"),
+    "set_time": ("SetTime",),
     "map": ("Filter", "FlatMap", "Map", "MapAsync"),
     "combining.merge": ("Merge", "Zip"),
     "keyed.per_key": ("PerKey",),

@@ -190,6 +190,7 @@ FIRST_NAMES: Final = {
     "operators.reshaping.assign:Assign": "streamweave_lab.operators.reshaping.assign:Assign",
     "operators.reshaping.lookup:Lookup": "streamweave_lab.operators.reshaping.lookup:Lookup",
     "operators.reshaping.select:Select": "streamweave_lab.operators.reshaping.select:Select",
+    "operators.set_time:SetTime": "streamweave_lab.operators.set_time:SetTime",
     "operators.shaping:Deduplicate": "streamweave_lab.operators.take:Deduplicate",
     "operators.shaping:Sample": "streamweave_lab.operators.take:Sample",
     "operators.shaping:Take": "streamweave_lab.operators.take:Take",

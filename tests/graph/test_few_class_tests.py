@@ -11,7 +11,7 @@ import pytest
 import streamweave_lab
 
 PACKAGE = Path(streamweave_lab.__file__).parent
-ROLES = {"Node", "Step", "Source", "AsyncSource", "Sink"}
+ROLES = {"Node", "Step", "TimeOrigin", "Source", "AsyncSource", "Sink"}
 """The classes that `graph` itself defines. Every other class of nodes is a particular one."""
 Trees = dict[str, ast.Module]
 

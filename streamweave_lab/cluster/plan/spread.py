@@ -5,6 +5,7 @@ A shard is a copy of the graph for a part of the keys. `plan_spread` visits the 
 - A source runs on one shard, or on several if it can be divided into `parts`.
 - A node without state runs wherever its items are, so its edges are "local".
 - A node with state for each key runs on all shards. Its items are sent "by key", unless they are divided by it already.
+- A SetTime runs on shard 0 with all nodes before it, because its watermark depends on the order of its items.
 - Any other node runs on one shard, where all its items come "together".
 
 The result is a `SpreadPlan`, which `graph.plan()` shows to users, and from which each shard builds its graph.
@@ -37,7 +38,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import declares, users_hook
 from streamweave_lab.graph.port import Edge
-from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.source import Source, TimeOrigin
 from streamweave_lab.graph.walks import nodes_before
 from streamweave_lab.grouping import grouped
 from streamweave_lab.operators.combining.matching.node import shard_key
@@ -79,6 +80,7 @@ class SpreadPlan:
     - A node that keeps something without a key (`Zip`, `Take`, a `Window` without `key=`) runs on one shard. So does a
       node of your own, and a subclass that may add state, unless it defines `key_for` or sets `spread = "anywhere"`.
     - A source runs on one shard (`Replay`, one file), or each of its parts does (a folder, a Kafka topic).
+    - A `SetTime` runs on one shard with all nodes before it, so that its items keep their order.
 
     Keys are divided among the shards if they are text, numbers, bytes, dates, UUIDs or enums, or tuples, frozensets or
     frozen dataclasses of these. Other keys all meet on one shard.
@@ -222,6 +224,12 @@ def are_in_splits(parts: Mapping[int, Source[Any]] | None) -> bool:
     return parts is not None and all(isinstance(part, InSplits) and part._part is not None for part in parts.values())
 
 
+def _kept_in_order(graph: Graph) -> dict[str, str]:
+    """Return the name of each SetTime, by its own name and by those of the nodes before it."""
+    setters = [node for node in graph if isinstance(node, TimeOrigin) and node.inputs]
+    return {node.name: setter.name for setter in setters for node in (*nodes_before(graph, setter.name), setter)}
+
+
 def _is_stateless(node: Node) -> bool:
     return node.spread == "anywhere" and _hook_added_by_user(node, "spread", _STATE_HOOKS) is None
 
@@ -230,6 +238,11 @@ def _why_on_one_shard(node: Node) -> str | None:
     """Return why a node must have all its items on one shard, and the remedy; None if it need not."""
     if _is_stateless(node):
         return None
+    if isinstance(node, TimeOrigin):
+        return (
+            "needs its items in their order, and so do all nodes before it; give a slow Map there workers=, "
+            "or give the source time= instead"
+        )
     keys = [node.key_for(port) for port in node.inputs]
     if None not in keys:  # each input has a key function
         if hook := _hook_added_by_user(node, "key_for", _WHOLE_NODE_HOOKS):
@@ -296,9 +309,19 @@ class _Planner:
 
     def plan(self) -> SpreadPlan:
         input_edges = grouped((edge.target.node.name, edge) for edge in self._graph.edges)
+        in_order = _kept_in_order(self._graph)
         for node in self._graph:  # sources first
             edges = input_edges.get(node.name, [])
-            if isinstance(node, Source):
+            if isinstance(node, Queue):
+                raise GraphError(
+                    f"{node!r} is fed in this process, so its graph cannot run with workers=, cluster= or shards=; "
+                    "run it without them, and give slow steps processes of their own with Map(…, workers=)"
+                )
+            if node.name in in_order:
+                self._place(
+                    node, frozenset((0,)), f"keeps the order of items for the watermark of {in_order[node.name]}"
+                )
+            elif isinstance(node, Source):
                 self._place_source(node)
             elif _is_stateless(node):
                 places = frozenset[int]().union(*(self._places[edge.source.node.name] for edge in edges))
@@ -340,11 +363,6 @@ class _Planner:
         self._places[node.name], self._reasons[node.name] = places, reason
 
     def _place_source(self, source: Source[Any]) -> None:
-        if isinstance(source, Queue):
-            raise GraphError(
-                f"{source!r} is fed in this process, so its graph cannot run with workers=, cluster= or shards=; "
-                "run it without them, and give slow steps processes of their own with Map(…, workers=)"
-            )
         parts = tuple(source.parts(self._shards)) if self._shards > 1 else (source,)
         if len(parts) < 2:
             self._place(source, frozenset((next(self._next_home),)), "a source with one part")

@@ -20,6 +20,7 @@ from streamweave_lab.engine.core.batch_size import FlatMapCost
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.columns.plan import ColumnPlan
 from streamweave_lab.engine.core.event_time.lateness.wiring import follow_lags
+from streamweave_lab.engine.core.event_time.set_time import SetTimeRunner
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Turns
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
@@ -37,7 +38,7 @@ from streamweave_lab.engine.core.snapshots.initials import initials_of
 from streamweave_lab.engine.core.snapshots.unread import UNREAD
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
-from streamweave_lab.graph.source import AsyncSource, Source
+from streamweave_lab.graph.source import AsyncSource, Source, TimeOrigin
 from streamweave_lab.operators.clocked.delay import WaitingStep
 from streamweave_lab.operators.map import FlatMap, Map
 from streamweave_lab.operators.replay.replay import PacedAsyncReplay
@@ -80,6 +81,8 @@ def runner_class(core: Turns, node: Node) -> type[NodeRunner]:
         return SplitsRunner
     if isinstance(node, Source):  # `gives_marks`: it receives items and watermarks from other shards
         return ReceivingEndRunner if node.gives_marks else SourceRunner
+    if isinstance(node, TimeOrigin):
+        return SetTimeRunner
     if isinstance(node, DestinationSink):
         return DestinationRunner
     if node.hears_marks:  # it sends items and watermarks to other shards

@@ -31,6 +31,8 @@ from streamweave_lab.engine.core.data_warnings import DataWarnings
 from streamweave_lab.engine.core.event_time import downtime
 from streamweave_lab.engine.core.event_time.item_watermarks import ItemWatermarks
 from streamweave_lab.engine.core.event_time.lateness.wiring import put_gauges
+from streamweave_lab.engine.core.event_time.parted_times import watch_time_fields
+from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.event_time.watermarks import Frontier, has_own_source, judge_by_row
 from streamweave_lab.engine.core.failures.clean_ups import CleanUps
 from streamweave_lab.engine.core.failures.restarts import Failing, Restarts, Supervisor
@@ -153,6 +155,7 @@ class Core(BarrierTracker):
         self._finish_wiring()
         for runner in self.runners:
             ways.prepare(runner)
+        watch_time_fields(graph._whole or graph, self.by_name)
 
         self._source_mask = (1 << len(self.sources)) - 1
         self._plain = sum(runner.bit for runner in self.runners if type(runner) is NodeRunner and len(runner.ins) == 1)
@@ -197,9 +200,9 @@ class Core(BarrierTracker):
             callback()
         self.sources_open = True
         self.withheld = 0
-        for source in self.sources:
-            if not source.finished:
-                source.opened()
+        for runner in self.runners:
+            if isinstance(runner, StampingRunner) and not runner.finished:
+                runner.opened()
         code_at_the_start(self)  # take its fingerprints now, before a notebook cell can edit a function
         self.admission.begin()
         self.recent.begin()
@@ -406,7 +409,7 @@ class Core(BarrierTracker):
         for runner in self.runners:
             if isinstance(runner, AsyncRunner):
                 runner.wake()
-            elif isinstance(runner, SourceRunner):
+            elif isinstance(runner, StampingRunner):
                 runner.resumed()
         self.mark_changed(0)  # no further node has changed, but the host must be woken if there is work
 

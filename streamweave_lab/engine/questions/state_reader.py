@@ -49,6 +49,8 @@ class StateReader:
         runner = run.core.by_name[name]
         self._name = name
         self._node = runner.node
+        self._newest = runner.newest if runner.ins else -inf
+        """The newest event time that a SetTime has given to an item."""
         self._max_seconds = max_seconds
         self._secrets = run.secrets
         self._redaction = Shown(name, run.graph.redact)
@@ -131,6 +133,8 @@ class StateReader:
 
     def _summary_without_state(self) -> str:
         name = self._name
+        if self._newest > -inf:
+            return f"{name} keeps only its newest event time, {instant(self._newest)}, which its watermark follows."
         if isinstance(self._node, Tabular):
             return f"{name} keeps nothing by key. run[{name!r}] shows what it has gathered."
         return f"{name} keeps nothing by key. Windows, joins, Reduce and other nodes with a key do."

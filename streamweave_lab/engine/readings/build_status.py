@@ -30,7 +30,7 @@ from streamweave_lab.engine.readings.unvalidated import document
 from streamweave_lab.engine.reconfigure.fitting import tunable_arguments
 from streamweave_lab.engine.replacing.notebook_edits import nodes_with_old_code
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.status.condition import readiness
 from streamweave_lab.status.diagnosis.bottleneck import bottleneck_fields
 from streamweave_lab.status.diagnosis.in_flight import work_ahead
@@ -278,6 +278,6 @@ def _holder_upstream_of(core: Core, runner: NodeRunner) -> str:
         sender = core.runners[slowest.sender]
         if sender.promised > slowest.watermark:  # a later watermark was sent, but this node has not taken it yet
             return runner.node.name
-        if isinstance(sender.node, Source) or sender.promised < sender.frontier:  # it holds time back itself
+        if isinstance(sender.node, TimeOrigin) or sender.promised < sender.frontier:  # it holds time back itself
             return sender.node.name
         runner = sender

@@ -17,7 +17,9 @@ from typing import NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.channel import Channel
-from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE
+from streamweave_lab.engine.core.event_time.parted_times import goes_by_event_time
+from streamweave_lab.engine.core.event_time.stamping import StampingRunner
+from streamweave_lab.engine.core.interfaces import BLOCKED
 from streamweave_lab.engine.core.recent_counters import Reading
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
@@ -27,6 +29,7 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.engine.readings.read_in_flight import workloads
+from streamweave_lab.graph.walks import edges_with_times_of
 from streamweave_lab.status.diagnosis.bottleneck import Bottleneck, EdgeUse, NodeUse, find_bottleneck
 from streamweave_lab.status.diagnosis.in_flight import work_ahead
 from streamweave_lab.status.diagnosis.standstill import (
@@ -40,6 +43,7 @@ from streamweave_lab.status.diagnosis.standstill import (
     silent_source,
     silent_splits,
     source_away,
+    with_clock_remedy,
 )
 from streamweave_lab.status.document import HoldingSplit, ProgressStatus, SplitsStatus, Standstill, WorkAhead
 from streamweave_lab.status.outside import ServerStatus
@@ -180,9 +184,9 @@ def _awaits_known_items(runner: NodeRunner) -> bool:
 # --- A standstill of event time ---
 
 
-def _timed_sources(core: Core) -> list[SourceRunner]:
-    """Return the sources whose watermarks count for the event time of the run."""
-    return [each for each in core.sources if each.source.time is not None and not each.finished and not each.idle]
+def _timed_sources(core: Core) -> list[StampingRunner]:
+    """Return the sources and SetTimes whose watermarks count for the event time of the run."""
+    return [each for each in core.runners if isinstance(each, StampingRunner) and each.moves_event_time]
 
 
 def _holding_split(core: Core, splits: Mapping[str, SplitsStatus]) -> HoldingSplit | None:
@@ -204,14 +208,14 @@ def _standstill(core: Core, splits: Mapping[str, SplitsStatus]) -> Standstill | 
     return first_of(standstills)
 
 
-def _is_stuck(source: SourceRunner) -> bool:
+def _is_stuck(source: StampingRunner) -> bool:
     """Return whether a source keeps sending items, but none with a newer event time."""
     items_since_advance = source.items_out["out"] - source.sent_when_advanced
     last_sent_at = source.quiet_since
     return items_since_advance >= _STUCK_ITEMS and last_sent_at - source.advanced_at >= _STUCK_SECONDS
 
 
-def _wrong_event_times(source: SourceRunner) -> Standstill | None:
+def _wrong_event_times(source: StampingRunner) -> Standstill | None:
     """Return a standstill if items from the future have made the others late, or if old items come again."""
     name, newest = source.node.name, source.newest
     if newest == -inf:
@@ -234,17 +238,17 @@ def _wrong_event_times(source: SourceRunner) -> Standstill | None:
     return None
 
 
-def _lack_of_newer_items(core: Core, source: SourceRunner, splits: SplitsStatus | None) -> Standstill | None:
+def _lack_of_newer_items(core: Core, source: StampingRunner, splits: SplitsStatus | None) -> Standstill | None:
     """Return a standstill if the source or its slowest split is silent, or if all its items have the same time."""
     name = source.node.name
-    if splits is not None and splits.is_away:  # their server cannot be reached
+    if isinstance(source, SourceRunner) and splits is not None and splits.is_away:  # their server cannot be reached
         return source_away(name) if core.recent.seconds_without_progress(source) >= SILENT_SECONDS else None
     if _is_silent(source, core.clock.now()):
         if splits is None:
-            return silent_source(name, None if source.newest == -inf else source.newest)
+            return _with_remedy(core, source, silent_source(name, None if source.newest == -inf else source.newest))
         if not has_items(splits):
-            return silent_splits(name)
-    if splits is not None and splits.holder is not None and splits.holder.state == "quiet":
+            return _with_remedy(core, source, silent_splits(name))
+    if isinstance(source, SourceRunner) and splits and splits.holder and splits.holder.state == "quiet":
         holder = holding_split(name, splits)
         if holder is not None and _holder_is_overdue(core, source, holder_items=splits.holder.items):
             return quiet_split(holder)
@@ -254,11 +258,20 @@ def _lack_of_newer_items(core: Core, source: SourceRunner, splits: SplitsStatus 
     return None
 
 
-def _is_silent(source: SourceRunner, now: float) -> bool:
+def _with_remedy(core: Core, source: StampingRunner, silence: Standstill) -> Standstill:
+    """Name `advance_when_silent` if a node waits for a silent source, and no other source could move event time on."""
+    if source.newest == -inf or any(other.promised > source.promised for other in _timed_sources(core)):
+        return silence
+    edges = edges_with_times_of((core.graph._whole or core.graph).edges, source.node.name)
+    waiting = next((edge.target.node.name for edge in edges if goes_by_event_time(edge.target.node)), None)
+    return silence if waiting is None else with_clock_remedy(silence, waiting)
+
+
+def _is_silent(source: StampingRunner, now: float) -> bool:
     """Return whether a source has had no items for unusually long, and event time stands still because of that."""
     if source.silence is not None and source.newest > -inf:  # `advance_when_silent`: event time follows the clock
         return False
-    if source.activity is not IDLE and source.is_flowing:  # it has items, and only waits for room or for its turn
+    if source.expects_items():
         return False
     return now - source.quiet_since >= _unusual_gap_seconds(source, source.quiet_since, source.deliveries)
 
@@ -274,7 +287,7 @@ def _holder_is_overdue(core: Core, source: SourceRunner, holder_items: int) -> b
     return seconds_still >= limit
 
 
-def _unusual_gap_seconds(source: SourceRunner, last_arrival_at: float, arrivals: int) -> float:
+def _unusual_gap_seconds(source: StampingRunner, last_arrival_at: float, arrivals: int) -> float:
     """Return the seconds from which a gap is unusual, given `arrivals` from the first item until `last_arrival_at`."""
     first_arrival_at = source.first_sent_at
     usual_gap = 0.0 if first_arrival_at is None else (last_arrival_at - first_arrival_at) / max(1, arrivals - 1)

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from math import inf
 
+from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -94,17 +95,17 @@ class NodeReader:
         # An ended or not yet begun run has no diagnosis.
         usage = self._diagnosis.nodes[runner.index] if self._diagnosis.nodes else None
 
-        # These apply only to sources.
+        # These apply only to sources, and those about event time also to a SetTime.
         position = backlog = total = expected = backlog_growth = quiet_seconds = still_seconds = stands_for = None
         if isinstance(runner, SourceRunner):
             position, backlog, total = [read_count(runner.source, name) for name in ("position", "backlog", "total")]
             expected = run.progress.expected(runner)
             backlog_growth = runner.backlog_growth(backlog)
-            if self._is_live and not runner.ended:
-                quiet_seconds = max(0.0, now - runner.quiet_since)
-                stands_for = runner.stands_for
-                if splits is not None and splits.holder is not None and splits.holder.state == "quiet":
-                    still_seconds = run.core.recent.seconds_without_progress(runner)
+        if isinstance(runner, StampingRunner) and self._is_live and not runner.ended:
+            quiet_seconds = max(0.0, now - runner.quiet_since)
+            stands_for = runner.stands_for
+            if isinstance(runner, SourceRunner) and splits and splits.holder and splits.holder.state == "quiet":
+                still_seconds = run.core.recent.seconds_without_progress(runner)
 
         # These apply only to other nodes, and need the counters of the last seconds.
         seconds_per_item, owed = None, 0

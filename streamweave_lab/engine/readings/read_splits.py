@@ -7,9 +7,10 @@ whole source back. The source's runner has these facts; here they become documen
 
 from __future__ import annotations
 
-from math import isfinite
+from math import inf, isfinite
 from typing import TYPE_CHECKING
 
+from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.runners.split_source import SplitsRunner
 from streamweave_lab.showing import show_text
 from streamweave_lab.status.document import SplitsStatus, SplitStatus
@@ -34,7 +35,7 @@ def read_splits(run: Execution) -> dict[str, SplitsStatus]:
             continue
         source = runner.source
         listed = {split.name: _split_status(split, run.secrets) for split in facts.listed}  # the most important
-        counts_for_event_time = source.time is not None and not runner.finished and not runner.idle
+        counts_for_event_time = runner.moves_event_time
         holder = listed.get(facts.holder) if facts.holder is not None and counts_for_event_time else None
         idle_after = source._quiet_seconds  # after which a silent split stops holding event time back; inf for never
         lags = (SplitLag(_shown_name(name, run.secrets), items, seconds) for name, items, seconds in facts.lags)
@@ -51,6 +52,8 @@ def read_splits(run: Execution) -> dict[str, SplitsStatus]:
 
 def newest_of(runner: NodeRunner) -> float:
     """Return the newest event time that a node has seen. With splits, `runner.newest` would be the slowest split's."""
+    if isinstance(runner, StampingRunner) and runner.is_superseded:  # no frontier will reach its times
+        return -inf
     return runner.newest_sent if isinstance(runner, SplitsRunner) else runner.newest
 
 

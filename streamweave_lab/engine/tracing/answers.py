@@ -198,7 +198,7 @@ def _reached(first: Iterable[Step], neighbours: Callable[[Step], Iterable[Step]]
 def _listed(recording: Recording, items: list[Step], attribute: str) -> list[_Line]:
     lines = []
     for step in items[:_SHOWN]:
-        source = f" of {step.node}" if len(recording.watermarks) > 1 else ""
+        source = f" of {step.node}" if recording.source_count > 1 else ""
         lines.append((f"  item {step.n}{source}{_at(step)}: ", recording.shown(step)))
     if len(items) > _SHOWN:
         lines.append((f"  and {len(items) - _SHOWN:,} more; .{attribute} has all", ""))

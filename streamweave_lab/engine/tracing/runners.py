@@ -9,12 +9,14 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
+from dataclasses import replace
 from math import inf
 from operator import itemgetter
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.core.channel import Channel
+from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
@@ -179,16 +181,55 @@ class Recorded(NodeRunner):
         return self.ending is not None and self.ending.kind == "cut"
 
 
-class RecordedSource(Recorded, SourceRunner):
+class _RecordedMoves(Recorded, StampingRunner):
+    """Records why the watermark of a source or a SetTime moves."""
+
+    def __init__(self, core: TracedCore, index: int, node: Any) -> None:
+        super().__init__(core, index, node)
+        self._moves = core.recording.watermarks[node.name] = []
+        self._arriving: Step | None = None
+        self._last_mark: float | None = None
+
+    def _mark_all(self, mark: Watermark | Barrier) -> None:
+        before = self._last_mark
+        self._last_mark = mark.time if isinstance(mark, Watermark) else None
+        if before is None or before != self._last_mark:  # a repeated watermark says nothing, and costs a turn
+            super()._mark_all(mark)
+
+    def _cause_of(self, mark: Watermark) -> Move:
+        if mark.time is None:
+            return self._move("idle", self.promised)
+        ending = self.ending if all(channel.ended for channel in self.ins) else None
+        move = ending or self._move("item" if self._arriving else "no item", mark.time)
+        if not self.is_superseded and mark.time > (self._moves[-1].watermark if self._moves else -inf):
+            self._moves.append(move)
+        return move
+
+    def _move(self, kind: Any, watermark: float) -> Move:
+        return Move(kind, self.node.name, len(self.recording.items), watermark, self._arriving, self.source.lag)
+
+
+class _RecordedSetTime(_RecordedMoves):
+    """Names each move by the number of the source's item that has led to it."""
+
+    def _deliver_stamped(self, items: list[Any], times: list[float] | None = None) -> None:
+        step = origin = self.sent[f"{self.node.name}.out"][-1]
+        while origin.parents:
+            origin = origin.parents[-1]
+        self._arriving = replace(step, n=origin.n)
+        super()._deliver_stamped(items, times)
+        self._arriving = None
+        self.recording.new_times[origin] = self.latest
+
+
+class RecordedSource(_RecordedMoves, SourceRunner):
     """Numbers the items of a source, and ends it when the trace has enough."""
 
     def __init__(self, core: TracedCore, index: int, node: Any) -> None:
         super().__init__(core, index, node)
         self.poller = self
-        self._moves = core.recording.watermarks[node.name] = []
-        self._arriving: Step | None = None
+        core.recording.source_count += 1
         self._waits = 0
-        self._last_mark: float | None = None
         self.cut_reason = ""
         """Why the trace has cut the source short, if it has."""
 
@@ -251,25 +292,9 @@ class RecordedSource(Recorded, SourceRunner):
         items.append(self.recording.add(Step(self.node.name, "", item, None, (), n=len(items) + 1)))
         return items[-1]
 
-    def _mark_all(self, mark: Watermark | Barrier) -> None:
-        before = self._last_mark
-        self._last_mark = mark.time if isinstance(mark, Watermark) else None
-        if before is None or before != self._last_mark:  # a repeated watermark says nothing, and costs a turn
-            super()._mark_all(mark)
-
-    def _cause_of(self, mark: Watermark) -> Move:
-        if mark.time is None:
-            return self._move("idle", self.promised)
-        move = self.ending or self._move("item" if self._arriving else "no item", mark.time)
-        if mark.time > (self._moves[-1].watermark if self._moves else -inf):
-            self._moves.append(move)
-        return move
-
-    def _move(self, kind: Any, watermark: float) -> Move:
-        return Move(kind, self.node.name, len(self.recording.items), watermark, self._arriving, self.source.lag)
-
 
 def with_recording(kind: type[NodeRunner]) -> type[Recorded]:
     """Return a subclass of a kind of runner that also records."""
-    recorded = RecordedSource if issubclass(kind, SourceRunner) else Recorded
+    of_step = _RecordedSetTime if issubclass(kind, StampingRunner) else Recorded
+    recorded = RecordedSource if issubclass(kind, SourceRunner) else of_step
     return type(f"Recorded{kind.__name__}", (recorded, kind), {})

@@ -131,7 +131,10 @@ class Recording:
     """The arrivals at sinks. They are numbered from 1 too."""
     sinks: list[str] = field(default_factory=list)
     watermarks: dict[str, list[Move]] = field(default_factory=dict)
-    """By source: the moves with which its watermark rose."""
+    """By source or SetTime: the moves with which its watermark rose."""
+    source_count: int = 0
+    new_times: dict[Step, float] = field(default_factory=dict)
+    """By item of a source: the last event time that a SetTime has given to it, or to what was made of it."""
     frontiers: dict[str, list[tuple[float, Move]]] = field(default_factory=dict)
     """By node: each value of its frontier, with the move that led to it."""
     rules: dict[str, LateRule] = field(default_factory=dict)

@@ -165,7 +165,7 @@ def _as_datetime(value: Any) -> Any:
     if type(value).__name__ == "datetime64":
         value = value.astype("datetime64[us]").item()
     if value is None or (isinstance(value, datetime) and value != value):  # the latter is NaT of pandas
-        raise ValueError("the event time is missing; connect the port error of the source to keep such items")
+        raise ValueError("the event time is missing; connect the port error to keep such items")
     is_day = isinstance(value, date) and not isinstance(value, datetime)
     return datetime(value.year, value.month, value.day) if is_day else value
 

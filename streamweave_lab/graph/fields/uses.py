@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from enum import Flag, auto
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from streamweave_lab.graph.fields.times import named_time_of
+from streamweave_lab.graph.fields.times import NamedTime, named_time_of
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.fields.hidden_cells import HiddenCells
@@ -106,11 +106,8 @@ class FieldUses:
         """Return these uses, and those of a source's `time` if it is given by name."""
         if (named := named_time_of(time)) is None:
             return self
-        expression = named.expression  # its `symbol` is "field" for one name, and "tuple" for several
-        # One field, or a date and a time of day, hold times. Three or more are numbers: year, month, day and so on.
-        is_plain = expression.symbol == "field" or (expression.symbol == "tuple" and len(expression.operands) < 3)
-        use = Use.TIME if is_plain else Use.CALCULATED
-        return self.changed(lambda uses: merged([uses, FieldUses(dict.fromkeys(expression.fields, use))]))
+        of_time = FieldUses(dict.fromkeys(named.expression.fields, use_of_time(named)))
+        return self.changed(lambda uses: merged([uses, of_time]))
 
     def changed(self, change: Callable[[FieldUses], FieldUses]) -> FieldUses:
         """Return these uses after a change, which is also made in each view."""
@@ -199,3 +196,11 @@ class GivesTexts:
     def _cell_converter(self) -> Callable[[str, Use], Any] | None:
         """Return the function that gives a single cell its value, if the uses decide which columns stay text."""
         return None
+
+
+def use_of_time(named: NamedTime) -> Use:
+    """Return how `time=` uses the fields that it names."""
+    expression = named.expression  # its `symbol` is "field" for one name, and "tuple" for several
+    # One field, or a date and a time of day, hold times. Three or more are numbers: year, month, day and so on.
+    is_plain = expression.symbol == "field" or (expression.symbol == "tuple" and len(expression.operands) < 3)
+    return Use.TIME if is_plain else Use.CALCULATED

@@ -23,7 +23,7 @@ from streamweave_lab.showing import show
 UNITS = {"milliseconds": 1_000, "microseconds": 1_000_000, "nanoseconds": 1_000_000_000}
 """The units that are mistaken for seconds, and how many of each make a second."""
 
-_ADD_ZONE = 'give the source the zone in which it was recorded, such as zone="UTC"'
+_ADD_ZONE = 'beside time=, give the zone in which it was recorded, such as zone="UTC"'
 
 
 _EARLIEST_LIKELY = 1e8
@@ -41,7 +41,7 @@ def to_seconds(time: Any) -> float:
         if time.tzinfo is not None:
             return time.timestamp()
         if time != time:  # pandas' NaT
-            raise ValueError("the event time is missing (NaT); connect the port error of the source to keep such items")
+            raise ValueError("the event time is missing (NaT); connect the port error to keep such items")
         raise TypeError(f"the event time {time} has no time zone; {_ADD_ZONE}")
     is_number = isinstance(time, Real)  # NumPy's numbers too
     if not is_number:

@@ -27,7 +27,14 @@ from streamweave_lab.status.diagnosis.bottleneck import (
 )
 from streamweave_lab.status.diagnosis.causes import trouble_of
 from streamweave_lab.status.diagnosis.in_flight import Workload, gain_of, work_ahead
-from streamweave_lab.status.diagnosis.standstill import LOSING, SILENT_SECONDS, first_of, quiet_split, silent_splits
+from streamweave_lab.status.diagnosis.standstill import (
+    LOSING,
+    SILENT_SECONDS,
+    first_of,
+    makes_watermarks,
+    quiet_split,
+    silent_splits,
+)
 from streamweave_lab.status.document import EdgeStatus, HoldingSplit, NodeStatus, Standstill, Status
 from streamweave_lab.status.shards.splits import has_items, holding_split
 
@@ -115,7 +122,7 @@ def diagnosis_of(
     behind = with_downstream({edge.receiver for edge in edges if edge.name in exchanges}, node_uses, edge_uses)
     if bottleneck and exchanges and not held and _is_exchange_slowest(nodes, loads, behind):
         bottleneck = Bottleneck(None, max(exchanges, key=exchanges.__getitem__), _SLOW_EXCHANGE)
-    sources = {each.name: each for each in nodes if each.role == "source"}
+    sources = {each.name: each for each in nodes if makes_watermarks(each)}
     lowest = _lowest_frontier(sources, shards)
     return {
         **bottleneck_fields(bottleneck),
@@ -148,6 +155,8 @@ def _lowest_frontier(sources: Mapping[str, NodeStatus], shards: Sequence[Status]
         for node in status.nodes:
             if node.name not in sources or node.state == "ended" or node.frontier is None:
                 continue
+            if node.newest is None and node.sent:
+                continue  # a SetTime replaces its event times
             if node.splits is not None and node.splits.holder is None:
                 continue  # event time waits for none of its splits
             # If the shard names a split, only that source counts: the others are further on, or idle.

@@ -15,6 +15,7 @@ from typing import Any
 
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.condition import Condition
+from streamweave_lab.status.diagnosis.standstill import makes_watermarks
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 from streamweave_lab.status.lag import falls_behind
 
@@ -175,12 +176,12 @@ def _held_back_by(status: Status) -> Condition:
         return trouble
     if holder.state == "blocked" and (blocked := _explain_blocked(status, holder)):
         return blocked
-    return _explain_source(status, holder) if holder.role == "source" else _explain_step(status, holder)
+    return _explain_source(status, holder) if makes_watermarks(holder) else _explain_step(status, holder)
 
 
 def _explain_no_holder(status: Status) -> Condition:
     """Explain a frontier that no node holds back."""
-    sources = [node for node in status.nodes if node.role == "source"]
+    sources = [node for node in status.nodes if makes_watermarks(node)]
     facts = {"sources": {node.name: {"state": node.state, "newest": node.newest} for node in sources}}
     names = ", ".join(node.name for node in sources)
     if all(node.newest is None for node in sources):
@@ -208,7 +209,7 @@ def _explain_source(status: Status, node: NodeStatus) -> Condition:
     ahead = [
         n.name
         for n in status.nodes
-        if n.role == "source" and n.frontier is not None and n.frontier > (node.frontier or 0.0)
+        if makes_watermarks(n) and n.frontier is not None and n.frontier > (node.frontier or 0.0)
     ]
     if standstill is not None:
         text = standstill.sentence

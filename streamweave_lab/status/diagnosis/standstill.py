@@ -16,7 +16,7 @@ from collections.abc import Iterable
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.showing import duration, instant
-from streamweave_lab.status.document import HoldingSplit, Standstill
+from streamweave_lab.status.document import HoldingSplit, NodeStatus, Standstill
 
 SILENT_SECONDS = 2.0
 """A source that has sent an item within this time is not silent."""
@@ -25,6 +25,17 @@ LOSING = ("time in the future", "old items")
 """The causes that make items late. The others only delay results."""
 _CAUSES_BY_URGENCY = (*LOSING, "silent source", "same time")
 """All causes, the most urgent first."""
+
+
+def makes_watermarks(node: NodeStatus) -> bool:
+    """Return whether a node is a source or a SetTime. The messages here treat both alike."""
+    return node.role == "source" or "sets time" in node.traits
+
+
+def with_clock_remedy(silence: Standstill, waiting: str) -> Standstill:
+    """Add to the standstill of a silent source how the node `waiting` can go on without a further item."""
+    remedy = f'{waiting} waits for a later item, unless you give {silence.source} .advance_when_silent(after="10s")'
+    return silence.model_copy(update={"sentence": f"{silence.sentence}; {remedy}"})
 
 
 def silent_source(source: str, newest: float | None) -> Standstill:
@@ -52,7 +63,7 @@ def quiet_split(holder: HoldingSplit) -> Standstill:
 def future_time(source: str, newest: float) -> Standstill:
     """Return the standstill of a source whose items are all far behind one that it sent earlier."""
     # `ahead=` compares with the wall clock, so it does not help against a wrong time that is in the past.
-    remedy = "give the source ahead=" if newest > SYSTEM_CLOCK.wall() else "let its time= raise an error"
+    remedy = f"give {source} ahead=" if newest > SYSTEM_CLOCK.wall() else "let its time= raise an error"
     text = (
         f"{source} sends items, but event time does not advance: one item had the time {instant(newest)}, which is in "
         f"the future of those after it, so these are late; {remedy} to send such items to its port error, and start "
@@ -65,7 +76,7 @@ def clock_ahead(source: str, newest: float) -> Standstill:
     """Return the standstill of a source with one producer whose clock is ahead, which makes the others' items late."""
     text = (
         f"{source} sends items that are ahead of the clock, up to the time {instant(newest)}, so those with the "
-        "present time are late; set the clock of their producer, give the source ahead= to send such items to its port "
+        f"present time are late; set the clock of their producer, give {source} ahead= to send such items to its port "
         "error, and start from before the first of them"
     )
     return Standstill(source=source, cause="time in the future", sentence=text)

@@ -22,6 +22,7 @@ from streamweave_lab.columns.vector import KnownLabels
 from streamweave_lab.engine.core.batch_size import LARGEST_OF_COLUMNS, TurnCost
 from streamweave_lab.engine.core.columns.plan import ColumnsChannel
 from streamweave_lab.engine.core.columns.stamps import ColumnWatermarker
+from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch
@@ -44,8 +45,9 @@ def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> Non
         _enlarge_outputs(runner)
         if runner.core.batch_size and may_enlarge_fixed:
             runner.limit = LARGEST_OF_COLUMNS  # the most items in one turn
-        if isinstance(runner, SourceRunner):
+        if isinstance(runner, StampingRunner):
             runner.watermarker = ColumnWatermarker(runner.source, runner.core, runner.reject)
+        if isinstance(runner, SourceRunner):
             runner.cost = runner.poller = _ColumnsPoller(runner.source, runner.core.clock)
         else:
             runner.cost = _ColumnsCost()

@@ -43,8 +43,10 @@ class ColumnWatermarker(Watermarker):
         super().__init__(source.time, source.lag, core.granularity, core.row_granularity, refuse, ahead_of(source))
         self._source: OnColumns = source
 
-    def stamp(self, items: Any, times: list[float] | None = None) -> Iterator[Batch | Watermark]:
+    def stamp(self, items: Any, times: Any = None) -> Iterator[Batch | Watermark]:
         """Yield the batches and watermarks to send for `items`. The rows around an invalid time become a list."""
+        if isinstance(times, Times):
+            return self._stamp_columns(items, times.seconds)
         if isinstance(items, Columns) and self._time is not None and not self.stopper.given_back:
             try:
                 return self._stamp_columns(items, event_seconds(items, self._time, self._ahead))

@@ -20,8 +20,8 @@ from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
-from streamweave_lab.graph.source import Source
-from streamweave_lab.graph.walks import edges_after
+from streamweave_lab.graph.source import TimeOrigin
+from streamweave_lab.graph.walks import edges_with_times_of
 from streamweave_lab.operators.values.exact_time import DAY
 from streamweave_lab.operators.windows.calendar import WEEK, Calendar
 from streamweave_lab.operators.windows.late_rule import late_rule_of
@@ -47,7 +47,7 @@ class _Windows(NamedTuple):
 class CalendarWarnings:
     """The windows after one source that may still need a warning. The object is false once none are left."""
 
-    def __init__(self, source: Source[Any], edges: Sequence[Edge]) -> None:
+    def __init__(self, source: TimeOrigin, edges: Sequence[Edge]) -> None:
         downstream = list(_windows_after(source.name, edges))
         self._from_thursday = [each for each in downstream if _begins_on_thursday(each)]
         self._in_utc = [each for each in downstream if _depends_on_zone(each)]
@@ -81,7 +81,7 @@ class CalendarWarnings:
 def _windows_after(source: str, edges: Sequence[Edge]) -> Iterator[_Windows]:
     """Yield the window nodes downstream of a source for which the user has chosen no offset."""
     zones: dict[str, tzinfo | None] = {source: None}
-    for edge, _ in edges_after(edges, source, None, lambda *_: None):
+    for edge in edges_with_times_of(edges, source):
         node, zone_before = edge.target.node, zones[edge.source.node.name]
         if node.name not in zones:
             size = _size_of(node)

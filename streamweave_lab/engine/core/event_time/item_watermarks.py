@@ -4,8 +4,8 @@ A window needs exact watermarks only at its ends, but a timer may be set for any
 would make batches of one. So each event time carries the watermark before its item, as a `BehindTime`. The *way* of
 these times leads from a marker to a node that needs them:
 
-- A *marker* is a source, or a node that sends its results in the order of event time, such as a window. For that node,
-  event time passes through every instant. So it does not matter which watermarks were skipped before it.
+- A *marker* is a source, a SetTime, or a node that sends its results in the order of event time, such as a window.
+  For the last, event time passes through every instant, so it does not matter which watermarks were skipped before it.
 - Most nodes on the way pass the times on without knowing of this. A KeyedStep fires its timers between the items.
 - A node that acts on the frontier by rules of its own takes each item alone, after a real Watermark.
 
@@ -18,12 +18,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
-from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch, plain_times
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
+from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.operators.keyed.keyed_step import KeyedStep
 from streamweave_lab.operators.values.exact_time import granularity
 
@@ -52,7 +53,7 @@ class ItemWatermarks:
     def prepare(self, runner: NodeRunner) -> None:
         """Give a runner its part. Call this after all are wired."""
         node = runner.node
-        if isinstance(runner, SourceRunner):
+        if isinstance(runner, StampingRunner):
             runner.watermarker.marks_all = node.name in self._markers
             return
         if node.name in self._markers:
@@ -70,7 +71,7 @@ class ItemWatermarks:
         while len(ports := [edge.source for edge in self._graph.edges if edge.target.node.name == way[-1]]) == 1:
             sender = self._graph[ports[0].node.name]
             is_passed_on = sender.judges_rows and ports[0].name != "out"  # a window's late and refused items
-            if not sender.inputs or (_rule_of(sender) and not is_passed_on):
+            if isinstance(sender, TimeOrigin) or (_rule_of(sender) and not is_passed_on):
                 self._markers.add(sender.name)
                 self.readers.update(way)
                 return

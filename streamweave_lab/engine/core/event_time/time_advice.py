@@ -14,7 +14,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.items.event_time import UNITS
 from streamweave_lab.graph.items.number_dates import date_advice, likely_format
-from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.graph.values.node_warnings import quoted
 from streamweave_lab.showing import DATES_END
 
@@ -22,7 +22,7 @@ _TIMES_CHECKED = 32
 """So many of the first event times show whether they are dates written as numbers."""
 
 
-def check_number_dates(source: Source[Any], items: list[Any]) -> tuple[bool, str | None]:
+def check_number_dates(source: TimeOrigin, items: list[Any]) -> tuple[bool, str | None]:
     """Check whether the field that `time=` names has numbers such as 20240301 in the first items.
 
     Returns: whether any of these items had a value in that field, and the advice if the values look like dates.

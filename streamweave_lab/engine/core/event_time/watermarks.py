@@ -28,8 +28,8 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.event_time import event_times
 from streamweave_lab.graph.items.stopping import Stopper
 from streamweave_lab.graph.node import Node
-from streamweave_lab.graph.source import Source
-from streamweave_lab.graph.walks import edges_before, sources_before
+from streamweave_lab.graph.source import TimeOrigin
+from streamweave_lab.graph.walks import edges_from_origins, time_origins
 from streamweave_lab.operators.values.exact_time import Grid, grid_of
 
 K = TypeVar("K", bound=Hashable)
@@ -307,15 +307,15 @@ def judge_by_row(nodes: Sequence[Node], graph: Graph) -> set[str]:
 
 def has_own_source(graph: Graph, name: str) -> bool:
     """Return whether some of a node's items come from a source of this run, and not from other shards."""
-    return graph._whole is None or not all(source.gives_marks for source in sources_before(graph, name))
+    return graph._whole is None or not all(source.gives_marks for source in time_origins(graph, name))
 
 
 def _gets_times_as_stamped(node: Node, graph: Graph, by_name: Mapping[str, Node]) -> bool:
     """Return whether a node's items come from one source, by a single path on which no node changes their times."""
-    way = edges_before(graph, node.name)
+    way = edges_from_origins(graph, node.name)
     is_single_path = len({edge.target.node.name for edge in way}) == len(way)
     if not way or not is_single_path:
         return False
     *between, first = [by_name[edge.source.node.name] for edge in way]
     # A source that `gives_marks` brings its own watermarks, as from another shard.
-    return isinstance(first, Source) and not first.gives_marks and all(each.keeps_times for each in between)
+    return isinstance(first, TimeOrigin) and not first.gives_marks and all(each.keeps_times for each in between)

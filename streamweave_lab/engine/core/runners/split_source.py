@@ -120,6 +120,10 @@ class SplitsRunner(SourceRunner):
                 sends.popleft()
         super().deliver(items)
 
+    def has_backlog(self) -> bool:
+        """Return whether items wait, or may wait, in a split or at a server that the source cannot reach."""
+        return not self.finished and self.source._splits is not None and self.source._has_backlog()
+
     def wake_now(self) -> None:
         """Poll the source soon, because its reading thread has items."""
         self.ask_again()

@@ -18,6 +18,7 @@ from math import inf
 from typing import Any, Protocol
 
 from streamweave_lab.engine.core.event_time.downtime import active_until_mark
+from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.event_time.watermarks import Frontier
 from streamweave_lab.engine.core.failures.reopening import restarts_from_snapshot
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
@@ -90,10 +91,11 @@ def with_marks(runner: NodeRunner, copied: Any, *, is_final: bool = False) -> No
         marks["ended_in"] = runner.core.graph.cluster_run
     if runner.ins and (runner.is_complete or runner.has_nothing_to_finish) and not runner.finishes_in_each_run:
         marks[FINISHED] = True
+    if isinstance(runner, StampingRunner):
+        marks["newest"] = runner.watermarker.newest  # the newest event time that it has seen
     position = None
     if isinstance(runner, SourceRunner):
         position = runner.source.position
-        marks["newest"] = runner.watermarker.newest  # the newest event time that it has seen
         if runner.reopening is not None and runner.reopening.kept is not None:  # a closed source cannot say where it is
             return replace(runner.reopening.kept, marks=marks)
     return NodeSnapshot(node.state_version, copied, marks, position, node.pickled_state)
@@ -155,8 +157,9 @@ def restore(core: Restorable, runner: NodeRunner, kept: NodeSnapshot) -> None:
         for waiting in _unread(runner, kept, channel.name):
             channel.put(waiting)
     _update_new_edges(runner)
+    if isinstance(runner, StampingRunner):  # another kind of step may have had the name of a SetTime
+        runner.watermarker.newest = runner.newest = marks.get("newest", -inf)
     if isinstance(runner, SourceRunner):
-        runner.watermarker.newest = runner.newest = marks["newest"]
         runner.read_earlier = _unread(runner, kept, OWN_INPUT)
         seek_source(runner.source, kept)
     elif runner.index in core.sinks:

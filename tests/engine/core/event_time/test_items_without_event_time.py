@@ -37,7 +37,7 @@ def test_one_bad_event_time_costs_one_row_wherever_it_is(bad: Any, place: int) -
 def test_the_error_says_what_to_return_instead() -> None:
     refused = run_with([1.0, NOON.replace(tzinfo=None), Decimal("3.5"), None])["refused"].items
     assert [str(failure.error).partition("; ")[2] for failure in refused] == [
-        'give the source the zone in which it was recorded, such as zone="UTC"',
+        'beside time=, give the zone in which it was recorded, such as zone="UTC"',
         "return float(…) of it",
         "",
     ]

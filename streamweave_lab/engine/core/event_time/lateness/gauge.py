@@ -42,8 +42,8 @@ from streamweave_lab.status.losses import Loss
 if TYPE_CHECKING:
     from streamweave_lab.config.tuning import Arguments
     from streamweave_lab.engine.core.channel import Channel
+    from streamweave_lab.engine.core.event_time.stamping import StampingRunner
     from streamweave_lab.engine.core.runners.node import NodeRunner
-    from streamweave_lab.engine.core.runners.source import SourceRunner
 
 
 class _Runs(NamedTuple):
@@ -56,7 +56,7 @@ class _Runs(NamedTuple):
 class Way(NamedTuple):
     """The path by which items come from the sources to one input of a node."""
 
-    source: SourceRunner | None
+    source: StampingRunner | None
     """None if they come from several sources, or from another shard."""
     between: tuple[NodeRunner, ...] = ()
     """The nodes between that source and this node."""
@@ -64,13 +64,13 @@ class Way(NamedTuple):
     """Whether items and watermarks keep their order, and items their times."""
     keeps_positions: bool = False
     """Whether an item can be found in the source's batch by its position, as long as no node has dropped one."""
-    merged: tuple[SourceRunner, ...] = ()
+    merged: tuple[StampingRunner, ...] = ()
     """If they come from several sources of this shard: those sources."""
     keeps_times: bool = False
     """Whether the items of `merged` keep their times, by which the source of a late one is found."""
 
     @property
-    def traced(self) -> tuple[SourceRunner, ...]:
+    def traced(self) -> tuple[StampingRunner, ...]:
         """The sources in whose trails the late items are looked up."""
         if self.source is not None:
             return (self.source,)

@@ -2,7 +2,7 @@
 
 Each node that can find items late, such as a window, gets a `Gauge`, which keeps the histogram. For each input the
 gauge gets a `Way`: from which sources the items come, and what happens to them in between. Those sources get a `Trail`,
-in which they remember the event times that they have sent.
+in which they remember the event times that they have sent. A SetTime counts as the source of the items after it.
 
 In a cluster, items that travel to another shard (another copy of the graph) are measured before they leave, because
 only there are their sources known.
@@ -19,9 +19,9 @@ from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge, Way
 from streamweave_lab.engine.core.event_time.lateness.trail import Trail
+from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
-from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.graph.walks import Upstream, nodes_before, upstream_of
+from streamweave_lab.graph.walks import Upstream, edges_from_origins, upstream_of
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 
 
@@ -51,7 +51,7 @@ def follow_lags(runners: Sequence[NodeRunner], tuning: Mapping[str, Arguments]) 
 
 def _is_from_shards(runner: NodeRunner) -> bool:
     """Return whether this is a source that receives from other shards, which `gives_marks` (watermarks) as well."""
-    return isinstance(runner, SourceRunner) and runner.source.gives_marks
+    return isinstance(runner, StampingRunner) and runner.source.gives_marks
 
 
 def _way_to(runners: Sequence[NodeRunner], channel: Channel, *, by_time_alone: bool) -> Way:
@@ -61,7 +61,7 @@ def _way_to(runners: Sequence[NodeRunner], channel: Channel, *, by_time_alone: b
     """
     between: list[NodeRunner] = []
     ports = [channel.source]  # the output ports on the way, such as "parse.out"
-    while not isinstance(sender := runners[channel.sender], SourceRunner):
+    while not isinstance(sender := runners[channel.sender], StampingRunner):
         if len(sender.ins) != 1:
             return _merged_way([*between, sender])
         between.append(sender)
@@ -81,9 +81,9 @@ def _way_to(runners: Sequence[NodeRunner], channel: Channel, *, by_time_alone: b
 def _merged_way(walked: list[NodeRunner]) -> Way:
     """Return the way for items from several inputs. `walked` has the nodes walked so far; its final one merges them."""
     core = walked[-1].core
-    names = {node.name for node in nodes_before(core.graph, walked[-1].node.name)}
+    names = {edge.source.node.name for edge in edges_from_origins(core.graph, walked[-1].node.name)}
     before = [*walked, *(runner for runner in core.runners if runner.node.name in names)]
-    sources = tuple(each for each in before if isinstance(each, SourceRunner))
+    sources = tuple(each for each in before if isinstance(each, StampingRunner))
     if any(_is_from_shards(each) or each.source.time is None for each in sources):
         return Way(None)
     keeps_times = len(sources) > 1 and all(each in sources or each.node.keeps_times for each in before)
