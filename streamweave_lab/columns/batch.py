@@ -54,16 +54,24 @@ class Block:
 
     def vector(self, name: str) -> Vector:
         """Return a whole column. Raises: NeedsRows."""
-        if name not in self._vector_or_reason:
-            try:
-                if (column := self._column(name)) is None:
-                    raise NeedsRows(f"the table has no column {name!r}")
-                self._vector_or_reason[name] = vector_of(name, column, self.known_labels)
-            except NeedsRows as reason:
-                self._vector_or_reason[name] = str(reason)
-        if isinstance(vector := self._vector_or_reason[name], str):
-            raise NeedsRows(vector)
-        return vector
+        return cached_vector(self._vector_or_reason, name, self._make_vector)
+
+    def _make_vector(self, name: str) -> Vector:
+        if (column := self._column(name)) is None:
+            raise NeedsRows(f"the table has no column {name!r}")
+        return vector_of(name, column, self.known_labels)
+
+
+def cached_vector(cache: dict[str, Vector | str], name: str, make: Callable[[str], Vector]) -> Vector:
+    """Return `make(name)`, which is called only once. If it raises NeedsRows, the cache keeps the reason instead."""
+    if name not in cache:
+        try:
+            cache[name] = make(name)
+        except NeedsRows as reason:
+            cache[name] = str(reason)
+    if isinstance(vector := cache[name], str):
+        raise NeedsRows(vector)
+    return vector
 
 
 class Columns(InColumns, Sequence[Any]):

@@ -54,18 +54,14 @@ class DerivedBlock(Block):
         self.with_one_zone = parent.block.with_one_zone - column_factories.keys()
         self._parent = parent
         self._column_factories = column_factories
-        self._vector_cache: dict[str, Vector] = {}
 
-    def vector(self, name: str) -> Vector:
+    def _make_vector(self, name: str) -> Vector:
         """Return a whole column. Raises: NeedsRows."""
-        if name not in self._vector_cache:
-            if name not in (self.names or ()):  # only other Blocks may have None
-                raise NeedsRows(f"the table has no column {name!r}")
-            if name in self._column_factories:
-                self._vector_cache[name] = self._column_factories[name]()
-            else:
-                self._vector_cache[name] = self._parent.vector(name)
-        return self._vector_cache[name]
+        if name not in (self.names or ()):  # only other Blocks may have None
+            raise NeedsRows(f"the table has no column {name!r}")
+        if name in self._column_factories:
+            return self._column_factories[name]()
+        return self._parent.vector(name)
 
 
 def names_in(columns: Columns) -> Collection[str]:

@@ -54,7 +54,7 @@ def values_of(expression: Expression, columns: Columns) -> Vector:
         with np.errstate(all="ignore"):
             return _apply_operator(expression, first, *others)
     except (ArithmeticError, TypeError, ValueError):
-        missing = _missing_in_any(first, *others)
+        missing = missing_in_any(first, *others)
         # A column without any value has an arbitrary kind, so the error means nothing: the result is missing too.
         # That does not hold for `fill_null`, `&` and `|`, which can give a value although an operand is missing.
         if missing is not None and missing.all() and symbol not in ("fill_null", *BITS):
@@ -88,7 +88,7 @@ def _apply_operator(expression: Expression, first: Vector, *others: Vector) -> V
     """Return the result of the top operator of `expression`, given the values of its operands."""
     symbol = expression.symbol
     if symbol in COMPARISONS:
-        return Vector("bool", _compare(expression, first, others[0]), _missing_in_any(first, others[0]))
+        return Vector("bool", _compare(expression, first, others[0]), missing_in_any(first, others[0]))
     if symbol in BITS:
         return _bits_or_logic(expression, first, others[0])
     if symbol == "fill_null":
@@ -132,7 +132,7 @@ def _bits_or_logic(expression: Expression, left: Vector, right: Vector) -> Vecto
     """Return `&` or `|`: logical for conditions (such as `a > 1`) and bools, and bitwise for whole numbers."""
     if is_condition(expression) or left.kind == right.kind == "bool":
         return _logic(expression, left, right)
-    missing = _missing_in_any(left, right)
+    missing = missing_in_any(left, right)
     has_constant = any(each.symbol == "value" for each in expression.operands)
     # Between two fields, a row with a missing value does not show whether bits or truth values are meant.
     if left.kind == right.kind == "int" and (missing is None or has_constant):
@@ -147,7 +147,7 @@ def _logic(expression: Expression, left: Vector, right: Vector) -> Vector:
     for operand, vector in zip(expression.operands, (left, right), strict=True):
         deciding = _truth(operand, vector) == deciding_truth
         is_decided |= deciding if vector.missing is None else deciding & ~vector.missing
-    missing = _missing_in_any(left, right)
+    missing = missing_in_any(left, right)
     # A decided row has the deciding truth value, and any other row the opposite.
     return Vector("bool", is_decided == deciding_truth, None if missing is None else missing & ~is_decided)
 
@@ -213,7 +213,8 @@ def _cast_each_distinct(cast: Callable[[Any], Any], vector: Vector) -> Vector:
     return vector_of("the result", pa.array(answers)).at(codes)  # `at` picks each row's answer
 
 
-def _missing_in_any(*vectors: Vector) -> Array | None:
+def missing_in_any(*vectors: Vector) -> Array | None:
+    """Return the mask of the rows that lack a value in any of the vectors; None if none has a mask."""
     masks = [each.missing for each in vectors if each.missing is not None]
     return reduce(np.logical_or, masks) if masks else None
 
@@ -283,7 +284,7 @@ def _arithmetic(symbol: str, *vectors: Vector) -> Vector:
     # NumPy's powers may differ from Python's in the last digit. "tuple" and "part" (a nested field) need rows.
     if symbol in ("**", "tuple", "part") or any(each.kind not in _NUMBER_KINDS for each in vectors):
         raise TypeError
-    missing = _missing_in_any(*vectors)
+    missing = missing_in_any(*vectors)
     arrays = [each.values.astype(int) if each.kind == "bool" else each.values for each in vectors]
     if symbol in ("/", "//", "%"):
         if missing is not None:

@@ -62,11 +62,6 @@ class Groups:
         return _group_by_vectors(self.of_row, len(self.first_rows), [vector])
 
 
-def by_key(groups: Groups, key: Expression, columns: Columns) -> tuple[Groups, list[Any]]:
-    """Divide groups by a key. Return them, and the key of each. Raises: NeedsRows."""
-    return by_code_and_key(groups.of_row, len(groups.first_rows), key, columns)
-
-
 def by_code_and_key(codes: Array, bound: int, key: Expression | None, columns: Columns) -> tuple[Groups, list[Any]]:
     """Group rows by `codes` and by a key. Return the groups, and their keys. Raises: NeedsRows.
 

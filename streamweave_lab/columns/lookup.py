@@ -18,8 +18,9 @@ from typing import Any, NamedTuple
 import numpy as np
 import pyarrow as pa
 
-from streamweave_lab.columns.batch import BLOCK_ROWS, Columns
+from streamweave_lab.columns.batch import BLOCK_ROWS, Columns, cached_vector
 from streamweave_lab.columns.derived import DerivedBlock, names_in
+from streamweave_lab.columns.evaluation import missing_in_any
 from streamweave_lab.columns.groups import by_code_and_key
 from streamweave_lab.columns.vector import Array, Vector, vector_of
 from streamweave_lab.graph.fields.expressions import Expression
@@ -95,8 +96,7 @@ class ColumnLookup:
         The list may also have keys that no row of the batch has.
         """
         vectors = [columns.vector(name) for name in self._key.fields]
-        masks = [each.missing for each in vectors if each.missing is not None]
-        missing = np.logical_or.reduce(masks) if masks else None
+        missing = missing_in_any(*vectors)
         first = vectors[0]
         # The symbol "field" means that the key is one field as it is, not a tuple or a calculation.
         # A column of texts is held as indexes into a list of its distinct values, `labels`.
@@ -129,13 +129,7 @@ class ColumnLookup:
         cells = self._table_columns[name]
         if len(cells) > _SMALL:
             return _vector_of_cells(name, list(map(cells.__getitem__, table_rows.tolist())))
-        if name not in self._vector_or_reason:
-            try:
-                self._vector_or_reason[name] = _whole_column(name, cells)
-            except NeedsRows as reason:
-                self._vector_or_reason[name] = str(reason)
-        if isinstance(whole := self._vector_or_reason[name], str):
-            raise NeedsRows(whole)
+        whole = cached_vector(self._vector_or_reason, name, partial(_whole_column, cells=cells))
         vector = whole.at(table_rows)
         # `_whole_column` leaves out the mask if only the rows without a match lack a value.
         return vector._replace(missing=is_unmatched) if whole.missing is None else vector

@@ -79,8 +79,7 @@ class _TimedEnd(ABC, Generic[Report]):
         core.end_sources(suspend=self.verb == "suspend")
         if self._was_paused:  # after the sources have ended, so that nothing new comes in
             core.resume()
-        if core.restarts.backoffs:
-            core.restarts.restart_now()
+        core.restarts.restart_now()
 
     def _deliver(self, report: Report) -> None:
         self._force_timer.cancel()

@@ -21,7 +21,7 @@ from concurrent.futures import Future
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import partial
-from typing import Any, NoReturn, cast
+from typing import TYPE_CHECKING, Any, NoReturn, cast
 from weakref import finalize, proxy, ref
 
 from streamweave_lab.clock import Clock
@@ -48,8 +48,6 @@ from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.events.recording import Recording
 from streamweave_lab.engine.events.run_failure import add_failure_events, explain_failure
 from streamweave_lab.engine.execution_parts import (
-    Checkpointer,
-    CheckpointResults,
     Draining,
     Ending,
     Kept,
@@ -71,6 +69,10 @@ from streamweave_lab.errors import AbandonedError, ConfigError, RunFailedError, 
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.losses import Loss, advice_of, by_the_end, losses_text
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
+    from streamweave_lab.engine.checkpoints.writer import CheckpointWriter
 
 
 class Execution:
@@ -140,9 +142,9 @@ class Execution:
         self.reloads = Reloads()
         self.pausing: Pausing | None = None
         """The latest pause."""
-        self.checkpoints: CheckpointResults | None = None
+        self.checkpoints: CheckpointWriter | None = None
         """None without a store."""
-        self.checkpointer: Checkpointer | None = None
+        self.checkpointer: CheckpointScheduler | None = None
         """None if the run has neither a store nor a node that commits."""
         self.changing = asyncio.Lock()
         """Held while a barrier passes through the graph, so that only one is under way at a time."""

@@ -1,4 +1,4 @@
-"""The types of the parts that an Execution (one run of a graph) holds: its resume, checkpoints, end, pause and reloads.
+"""The types of the parts that an Execution (one run of a graph) holds: its resume, end, pause and reloads.
 
 The classes behind the protocols import the Execution, so it knows them only by these protocols.
 
@@ -8,13 +8,12 @@ windows for a later run. A *barrier* is a mark that carries a checkpoint or a ne
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Literal, Protocol
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.reports import Drained
-from streamweave_lab.status.condition import Condition
 from streamweave_lab.status.document import ConfigStatus, PauseStatus
 
 if TYPE_CHECKING:
@@ -80,30 +79,6 @@ class Kept:
     """The state at the failed item, if that was kept."""
 
 
-class CheckpointResults(Protocol):
-    """The results of a run's checkpoints."""
-
-    every: float | None
-    """Seconds between two regular checkpoints; None if the run takes none."""
-    committed: int
-    """How many were written."""
-    failed: int
-    """How many could not be written."""
-    last_id: int | None
-    """The number of the last one that was written."""
-    last_at: float | None
-    """Wall time of the last one that was written."""
-    problem: str | None
-    """Why the latest attempt has failed; None if it has not."""
-    problem_code: str | None
-    positions: Mapping[str, int]
-    """By source: how many items it had read at the last checkpoint."""
-
-    @property
-    def lost(self) -> bool:
-        """Whether the store belongs to another run now."""
-
-
 class Ending(Protocol):
     """A drain or a suspend that has begun."""
 
@@ -164,23 +139,3 @@ class Reloads:
     def counts(self) -> dict[str, int]:
         """Return how many changes had which result."""
         return {"applied": self.applied, "rejected": self.rejected, "rolled_back": self.rolled_back}
-
-
-class Checkpointer(Protocol):
-    """Takes the checkpoints of a run."""
-
-    @property
-    def is_idle(self) -> bool:
-        """Whether no checkpoint is being written or waited for."""
-
-    def waits(self) -> Iterator[Condition]:
-        """Yield a reason for each store or server that is unavailable, and for which the run waits."""
-
-    def prepare(self) -> None:
-        """Take the snapshots with which the run begins, and check its sinks."""
-
-    def begin(self) -> None:
-        """Save the state before the first item, and then open the sources."""
-
-    def end(self) -> None:
-        """Save what the nodes had at their end, and then end the run."""

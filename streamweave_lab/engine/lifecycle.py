@@ -82,6 +82,4 @@ def busy_nodes(runners: Sequence[NodeRunner]) -> tuple[str, ...]:
     Use this to name the nodes that hold something up. The others only wait for room, or for items from the busy ones.
     """
     busy = [runner for runner in runners if runner.activity is BUSY]
-    if not busy:
-        busy = list(runners)
-    return tuple(runner.node.name for runner in busy)
+    return tuple(runner.node.name for runner in busy or runners)

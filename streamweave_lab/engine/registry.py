@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import atexit
 import os
+from collections.abc import Iterator
 from concurrent.futures import Future
 from typing import cast
 from weakref import ref
@@ -33,19 +34,15 @@ class _Entry:
     """The newest run of one name."""
 
     def __init__(self, run: BaseRun, handed_over: HandedOverState) -> None:
-        self._run = ref(run)  # `EndedRun.active_run` keeps it alive until it ends
+        self.run = ref(run)  # `EndedRun.active_run` keeps it alive until it ends
         self.handed_over = handed_over
         if run.record is None:
             run.record = EndedRun(run)
         self._record = run.record
 
-    def run(self) -> BaseRun | None:
-        """Return the run itself, unless it has ended and nobody uses it any more."""
-        return self._run()
-
     def run_or_record(self) -> LocalRun:
         """Return the run, or its summary if the run is gone."""
-        return cast("LocalRun", self._run() or self._record)
+        return cast("LocalRun", self.run() or self._record)
 
 
 _RUNS: dict[str, _Entry] = {}
@@ -62,14 +59,15 @@ def runs() -> dict[str, LocalRun]:
 
 def active_runs() -> list[BaseRun]:
     """Return every run of this process that has not ended, including those that are being replaced."""
-    active: list[BaseRun] = []
-    for entry in tuple(_RUNS.values()):
-        run = entry.run()
-        while run is not None:
-            if not run.lifecycle.over:
-                active.append(run)
-            run = run._waits_for  # the earlier run that it replaces, if that has not ended yet
-    return active
+    return [run for entry in tuple(_RUNS.values()) for run in active_from(entry.run())]
+
+
+def active_from(run: BaseRun | None) -> Iterator[BaseRun]:
+    """Yield this run and the earlier ones that it waits for, newest first, unless they have ended."""
+    while run is not None:
+        if not run.lifecycle.over:
+            yield run
+        run = run._waits_for  # the earlier run that it replaces, if that has not ended yet
 
 
 def handed_over_state(name: str) -> HandedOverState:

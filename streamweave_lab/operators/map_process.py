@@ -130,7 +130,7 @@ def _serve(frames: SimpleQueue[bytes | None], answers: BinaryIO) -> None:
         try:
             content = pickle.loads(memoryview(frame)[1:])  # noqa: S301 - from the process that started this one
         except BaseException as error:
-            write(answers, UNREADABLE, _error_as_bytes(error))
+            write(answers, UNREADABLE, _dump(_portable(error)))
         else:
             if frame[0] == PROGRAM:
                 function = content
@@ -195,10 +195,6 @@ def _portable(error: BaseException) -> BaseException:
             continue
         return candidate
     return RuntimeError(f"{type(error).__name__}, which cannot be sent back from a worker process")
-
-
-def _error_as_bytes(error: BaseException) -> bytes:
-    return _dump(_portable(error))
 
 
 def _dump(content: Any) -> bytes:

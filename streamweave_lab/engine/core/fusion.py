@@ -16,14 +16,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence, Sized
 from operator import length_hint
-from typing import Any, NamedTuple, Protocol, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.columns.plan import ColumnsChannel
 from streamweave_lab.engine.core.fused_loop import Link, Program
-from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE, Turns
+from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.thread_stacks import stacks_of_threads
 from streamweave_lab.graph.batch import Batch
@@ -31,6 +31,10 @@ from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.graph.items.stopping import Stopper, each_item
 from streamweave_lab.operators.map import Filter, Map
 from streamweave_lab.operators.route import Route
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.core.turns import Core
+
 
 CHAINED_TURNS = 60
 """After this many turns of the chain the nodes take theirs one by one, to show which of them needs the time."""
@@ -45,18 +49,6 @@ _RARE_BRANCH_ITEMS = 64
 """A member that got none of so many items is on a rare branch, and does not keep the others from being chained."""
 _UNBOUND = object()
 """Stands for a configuration while the functions have not been fetched."""
-
-
-class _Core(Turns, Protocol):
-    """What a chain needs of the core."""
-
-    runners: list[NodeRunner]
-    current: NodeRunner | None
-    """The node whose turn it is."""
-    restarting: int
-    """The bits of the nodes that wait for a restart."""
-    withheld: int
-    """The bits of the nodes that get no turn because a test injects a fault, or because the run is starting."""
 
 
 class _Edge(NamedTuple):
@@ -81,7 +73,7 @@ class _Totals(NamedTuple):
 class Chain:
     """Nodes in a row or a tree. Each edge within it is the only input of its receiver."""
 
-    def __init__(self, core: _Core, head: NodeRunner) -> None:
+    def __init__(self, core: Core, head: NodeRunner) -> None:
         self._core = core
         self._head = head
         self.members: list[NodeRunner] = []
@@ -322,7 +314,7 @@ class Chain:
         return program
 
 
-def chains(core: _Core) -> Iterator[Chain]:
+def chains(core: Core) -> Iterator[Chain]:
     """Return the chains of a graph. No node is in two of them."""
     chained = 0  # a bit for each node that is in a chain
     for runner in core.runners:  # from the sources downstream

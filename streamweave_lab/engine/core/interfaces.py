@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from streamweave_lab.clock import Clock, HeldClock
 from streamweave_lab.engine.core.event_time.watermarks import Frontier
@@ -23,6 +23,11 @@ from streamweave_lab.engine.core.failures.failed_frames import FailedFrames
 from streamweave_lab.graph.batch import Barrier, Failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.values.exact_time import Grid
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.core.admission import Admission
+    from streamweave_lab.engine.core.failures.restarts import Restarts
+
 
 NO_ITEM: Any = object()
 """The item of a failure that is not about one item. None will not do, because None is an item like any other."""
@@ -150,26 +155,6 @@ class LoopClosing:
 Fact = Reported | ItemsRefused | BarrierMet | AllEnded | RunFailed | LoopClosing
 
 
-class Supervising(Protocol):
-    """The part of supervision, which restarts failed nodes, that runners use."""
-
-    def tolerate(self, runner: Any, error: BaseException, item: Any = None, items: int = 0) -> bool:
-        """Drop the `items` on which a node failed and continue, if its supervision says so."""
-
-    def handle_failures(self) -> None:
-        """Restart the nodes that have failed, or do what else supervision decides."""
-
-
-class Admitting(Protocol):
-    """The part of admission, which limits the items in flight, that runners use."""
-
-    due: float
-    """When the sources next get credit, the right to send more items. A source sets -inf to ask for it at once."""
-
-    def slots_changed(self, runner: Any, factor: float, calls: int) -> None:
-        """Note that a node with `calls` under way can work on `factor` times as many items at once."""
-
-
 class Turns(Protocol):
     """The members of the core that runners use. Where they refer to a node by a number, that is its index."""
 
@@ -211,11 +196,11 @@ class Turns(Protocol):
     deferred: int  # those of them for which a watermark waits
 
     @property
-    def restarts(self) -> Supervising:
+    def restarts(self) -> Restarts:
         """Supervision, which restarts failed nodes."""
 
     @property
-    def admission(self) -> Admitting:
+    def admission(self) -> Admission:
         """Admission, which gives the sources their credit."""
 
     def mark_changed(self, bits: int, *, at_once: bool = False) -> None:

@@ -12,41 +12,22 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterator
 from functools import partial
 from itertools import islice
-from typing import Protocol
+from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.core.channel import Channel
-from streamweave_lab.engine.core.interfaces import Turns
-from streamweave_lab.graph.node import Node
+from streamweave_lab.engine.core.batch_size import LARGEST_BATCH, TURN_SECONDS
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.core.runners.base import RunnerBase
+
 
 _FIRST_GROUP = 8
 """A *group* is the increments between two checks of the clock. The first group has so many."""
 _LARGEST_GROUP = 64
 """The limit for a group, because an increment may take far longer than those before."""
-LARGEST_BATCH = 4096
-"""The most items that are sent together."""
-_TURN_SECONDS = 0.001
-"""How long the increments of one turn take, unless a single one takes longer."""
 
 Increments = Iterator[object]
 """Does one small increment of work for each `next`. The values mean nothing."""
-
-
-class _Runner(Protocol):
-    """The members of a node's runner that the work uses."""
-
-    core: Turns
-    node: Node
-    ins: list[Channel]
-    out_channels: list[Channel]
-    marking: bool
-    """Whether the present turn handles a *mark*: a watermark or a barrier."""
-    wakeup_due: bool
-    """Whether the node needs a turn even without input."""
-    defers_sends: bool
-    """Whether items that the node sends are queued behind this work."""
-
-    def has_room(self) -> bool: ...
 
 
 class LongWork:
@@ -58,7 +39,7 @@ class LongWork:
     The trial of an edited graph does take a snapshot between two increments, so `restore` must accept such a one.
     """
 
-    def __init__(self, runner: _Runner) -> None:
+    def __init__(self, runner: RunnerBase) -> None:
         self._runner = runner
         self._queue: deque[Increments | Callable[[], object]] = deque()
         self._group_size = _FIRST_GROUP
@@ -147,7 +128,7 @@ class LongWork:
         """Do increments until the turn's time is over or an output is full. Return whether `work` is done."""
         runner, core = self._runner, self._runner.core
         now = core.clock.now()
-        until = now + _TURN_SECONDS
+        until = now + TURN_SECONDS
         room = self._room()
         self._is_running = True
         try:
@@ -171,7 +152,7 @@ class LongWork:
 
     def _adapt(self, n: int, seconds: float) -> None:
         """Size the next group, after `n` increments took `seconds`. A group should take a quarter of the turn."""
-        fits = int(_TURN_SECONDS / 4 * n / seconds) if seconds > 0 else _LARGEST_GROUP
+        fits = int(TURN_SECONDS / 4 * n / seconds) if seconds > 0 else _LARGEST_GROUP
         self._group_size = max(1, min(_LARGEST_GROUP, fits, 2 * self._group_size))
 
     def _room(self) -> int:

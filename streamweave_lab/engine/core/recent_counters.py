@@ -8,27 +8,19 @@ the queue of one edge. The core's `held_clock` stands still during pauses.
 from __future__ import annotations
 
 from math import inf
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple
 
-from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE, Turns
+from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE
 from streamweave_lab.engine.core.slot_watch import SlotWatch
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.core.channel import Channel
     from streamweave_lab.engine.core.runners.node import NodeRunner
     from streamweave_lab.engine.core.runners.source import SourceRunner
+    from streamweave_lab.engine.core.turns import Core
     from streamweave_lab.status.full_slots import FullSlots
 
 _RECENT_SECONDS = 2.0
 _SECONDS_BETWEEN_READINGS = 0.5
-
-
-class _Core(Turns, Protocol):
-    """The members of the core that a reading uses."""
-
-    runners: list[NodeRunner]
-    sources: list[SourceRunner]
-    channels: list[Channel]
 
 
 class Reading(NamedTuple):
@@ -49,7 +41,7 @@ class Reading(NamedTuple):
 class Recent:
     """The readings of one run. They are taken only after nodes have worked, so an idle run costs nothing."""
 
-    def __init__(self, core: _Core) -> None:
+    def __init__(self, core: Core) -> None:
         self._core = core
         self._readings: tuple[Reading, ...] = ()
         """Replaced as a whole, because any thread may ask for a Status."""

@@ -55,7 +55,7 @@ class _NotKeptError(Exception):
 def keep_work(run: Execution, end: Callable[[Kept], None]) -> None:
     """Keep what can be kept of a run that has just failed, and then call `end`. That is at once unless it must wait."""
     if run.checkpointer is not None and run.core.is_whole:
-        cast("CheckpointScheduler", run.checkpointer).run_soon(_keep_and_end(run, end), "state at the failure")
+        run.checkpointer.run_soon(_keep_and_end(run, end), "state at the failure")
     else:
         with suppress(StopIteration):
             _keep_and_end(run, end).send(None)  # nothing in it has to wait

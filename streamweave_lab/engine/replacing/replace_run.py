@@ -397,13 +397,8 @@ def on_loop_of(run: BaseRun, call: Callable[[], T]) -> Future[T]:
 
 def _active_runs_from(newest: object) -> list[BaseRun]:
     """Return `newest` and the earlier runs for which it waits, as far as they have not ended and can still end."""
-    active = []
-    run = newest if isinstance(newest, BaseRun) else None
-    while run is not None:
-        if not run.lifecycle.over and run.loop is not None and not run.loop.is_closed():
-            active.append(run)
-        run = run._waits_for
-    return active
+    active = registry.active_from(newest) if isinstance(newest, BaseRun) else ()
+    return [run for run in active if run.loop is not None and not run.loop.is_closed()]
 
 
 def may_be_in_use(error: BaseException) -> bool:

@@ -23,7 +23,7 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 from streamweave_lab.graph.code.held_code import describe_argument, describe_code, text_unless_secret, wrapped_function
-from streamweave_lab.graph.code.instructions import instructions_of
+from streamweave_lab.graph.code.instructions import closure_of, instructions_of
 from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.code.values import digest
 from streamweave_lab.graph.fields.expressions import Expression
@@ -121,12 +121,11 @@ def _read_function(function: FunctionType) -> Definition:
     defaults |= function.__kwdefaults__ or {}
     definition.description += [describe_argument(name, value, definition.held_code) for name, value in defaults.items()]
 
-    closure = dict(zip(code.co_freevars, function.__closure__ or (), strict=True))
+    closure = closure_of(function)
     for name in instructions.variables:
         # A variable that the function assigns to is state, not code.
         if name in closure and name not in instructions.writes:
-            with suppress(ValueError):  # nothing was assigned yet
-                _add_variable(definition, name, closure[name].cell_contents)
+            _add_variable(definition, name, closure[name])
 
     if origin == "user":
         for name in instructions.globals:

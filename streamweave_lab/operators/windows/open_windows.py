@@ -23,6 +23,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 from functools import partial
 from heapq import heappop, heappush
 from typing import Any
@@ -169,22 +170,20 @@ class _Continued(TrackedAccumulators):
         return value
 
 
+@dataclass(eq=False, slots=True)
 class OpenWindow:
     """One window that still accepts items."""
 
-    __slots__ = ("end", "item_count", "panes", "sent", "start", "table")
-
-    def __init__(self, start: float, end: float, sent: bool, panes: dict[Any, Any]) -> None:
-        self.start = start
-        self.end = end
-        self.sent = sent
-        """Whether it was sent once, and is open only for late items that are allowed."""
-        self.panes = panes
-        """The accumulator, or the list of items, of every key."""
-        self.item_count = 0
-        """How many items have this as their last window. The node counts them in `holds` until it is sent."""
-        self.table: KeyedTable | None = None
-        """Tracks the changed panes for checkpoints. None until one needs it, as many windows close before that."""
+    start: float
+    end: float
+    sent: bool
+    """Whether it was sent once, and is open only for late items that are allowed."""
+    panes: dict[Any, Any]
+    """The accumulator, or the list of items, of every key."""
+    item_count: int = 0
+    """How many items have this as their last window. The node counts them in `holds` until it is sent."""
+    table: KeyedTable | None = None
+    """Tracks the changed panes for checkpoints. None until one needs it, as many windows close before that."""
 
     def bounds_and_panes(self) -> tuple[float, float, dict[Any, Any], Callable[[Any], Any]]:
         """Return for one batch: start, end, panes, and a function that touches a key and returns its accumulator."""

@@ -19,18 +19,21 @@ from dataclasses import dataclass, field
 from functools import partial
 from math import inf
 from random import Random
-from typing import Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from streamweave_lab.engine.core.failures.error_kinds import kind_of_error
 from streamweave_lab.engine.core.failures.interrupts import guarded
-from streamweave_lab.engine.core.interfaces import NO_ITEM, NodeSnapshot, Timer, Turns
-from streamweave_lab.engine.core.runners.base import NodeFailed
+from streamweave_lab.engine.core.interfaces import NO_ITEM, Timer
+from streamweave_lab.engine.core.runners.base import NodeFailed, RunnerBase
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.snapshots.capture import capture
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.supervision import ESCALATE, Policy, Supervision
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.core.turns import Core
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,28 +91,17 @@ def _why_no_restart(subject: str, supervision: Supervision) -> str:
     return f"{subject} was already restarted {times}; the count resets after {supervision.quiet:g} s without a failure"
 
 
-class _Core(Turns, Protocol):
-    """The members of the core, the run's scheduler, that supervision uses."""
-
-    failing: list[Failing]
-    by_name: dict[str, NodeRunner]
-    newest_snapshots: dict[str, NodeSnapshot]
-    restarting: int
-
-    def end_sources(self) -> None: ...
-
-
 class Restarts:
     """Carries out supervision in one run."""
 
-    def __init__(self, core: _Core, supervisor: Supervisor) -> None:
+    def __init__(self, core: Core, supervisor: Supervisor) -> None:
         self._core = core
         self._supervisor = supervisor
         self.backoffs: list[_Backoff] = []
         self.due: dict[int, float] = {}
         """When each waiting node restarts, by its index, on the core's clock."""
 
-    def tolerate(self, runner: NodeRunner, error: BaseException, item: Any = None, items: int = 0) -> bool:
+    def tolerate(self, runner: RunnerBase, error: BaseException, item: Any = None, items: int = 0) -> bool:
         """Drop the `items` on which a node failed and continue, if its supervision says so. Return whether it does.
 
         `items` is 0 if the failure is not about one item; then all items of the turn are lost.
@@ -131,7 +123,7 @@ class Restarts:
             runner.accepted_at_snapshot += lost  # so that the restart does not count them again
         failure = Failure(name, item, error)
         if policy != "skip" and not any(failing.runner is runner for failing in core.failing):
-            core.failing.append(Failing(runner, failure, on_item=items > 0, lost=lost))
+            core.failing.append(Failing(cast("NodeRunner", runner), failure, on_item=items > 0, lost=lost))
         if items:
             core.refused(failure, kind_of_error(error, runner.error_kinds), dropped=True)
         return True

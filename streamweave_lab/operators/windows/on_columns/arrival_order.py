@@ -12,7 +12,7 @@ from __future__ import annotations
 import numpy as np
 
 from streamweave_lab.columns.batch import Columns
-from streamweave_lab.columns.groups import Groups, by_key
+from streamweave_lab.columns.groups import by_code_and_key
 from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.fields.picking import expression_of
@@ -41,10 +41,9 @@ def _watch_groups(order: ArrivalOrder, columns: Columns, times: Times) -> None:
     if not len(on_time):
         return
 
-    groups = Groups.of_codes(interval_of_row[on_time], len(bounds))  # one group for each interval
-    keys = [None] * len(groups.first_rows)  # the key of each group
-    if (key := expression_of(order.key)) is not None:  # None if the Window has no key
-        groups, keys = by_key(groups, key, columns.at(on_time))  # divides each group further
+    key = expression_of(order.key)  # None if the Window has no key
+    # One group for each pair of an interval and a key.
+    groups, keys = by_code_and_key(interval_of_row[on_time], len(bounds), key, columns.at(on_time))
 
     seconds = times.seconds[on_time]
     shown = _rows_to_show(groups.of_row, seconds)

@@ -19,7 +19,7 @@ from typing import Any
 import numpy as np
 
 from streamweave_lab.columns.batch import Columns
-from streamweave_lab.columns.groups import Groups, by_key
+from streamweave_lab.columns.groups import by_code_and_key
 from streamweave_lab.columns.times import Times
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.fields.picking import expression_of
@@ -86,10 +86,8 @@ def _take(state: SlicedState, columns: Columns, times: Times) -> None:
 
 def _add_to_slices(state: SlicedState, columns: Columns, interval_of_row: Any, slices: list[Any]) -> None:
     """Add each row to the pane of its key, in the slice of its interval. Raises: NeedsRows."""
-    groups = Groups.of_codes(interval_of_row, len(slices))  # one group for each slice that has rows
-    keys: list[Any] = [None] * len(groups.first_rows)
-    if (key_expression := expression_of(state.options.key)) is not None:  # None if the Window has no key
-        groups, keys = by_key(groups, key_expression, columns)
+    # One group for each pair of a slice and a key.
+    groups, keys = by_code_and_key(interval_of_row, len(slices), expression_of(state.options.key), columns)
     slice_of_group: list[Slice] = [slices[index] for index in interval_of_row[groups.first_rows].tolist()]
     entries = [time_slice.panes.get(key) for time_slice, key in zip(slice_of_group, keys, strict=True)]
     initial = state.initial  # `initial[key]` is a fresh accumulator, whatever the key

@@ -17,7 +17,7 @@ from typing import TypeVar
 import numpy as np
 
 from streamweave_lab.columns.batch import Columns
-from streamweave_lab.columns.groups import Groups, by_key
+from streamweave_lab.columns.groups import Groups, by_code_and_key
 from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.fields.picking import expression_of
@@ -77,7 +77,7 @@ def _take(state: SlidingState, columns: Columns, times: Times) -> None:
     by_cell = Groups.of_codes(interval_of_row, len(bounds))
     by_pane = by_cell
     if (key := expression_of(state.options.key)) is not None:  # None if the Window has no key
-        by_pane, _ = by_key(by_cell, key, columns)
+        by_pane, _ = by_code_and_key(interval_of_row, len(bounds), key, columns)
     if len(columns) < _ROWS_OF_A_PANE * len(by_pane.first_rows):
         state.take_rows(rows_for(state, columns), times.tolist())
         return

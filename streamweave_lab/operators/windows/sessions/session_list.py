@@ -13,9 +13,11 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
-from itertools import islice
+from itertools import chain, islice
 from operator import itemgetter
 from typing import Any, Final
+
+from streamweave_lab.operators.contents.slices import chunks_of
 
 OpenSession = tuple[int, float, float, bool, int, Any]
 """One session: its serial number; start; end; whether it was sent, and is open only for late items that are allowed;
@@ -44,10 +46,8 @@ class SessionList:
     __slots__ = ("_blocks", "_length", "_starts")
 
     def __init__(self, sessions: Iterable[OpenSession] = ()) -> None:
-        self._blocks: list[list[OpenSession]] = []
-        remaining = iter(sessions)
-        while block := list(islice(remaining, MAX_BLOCK_LENGTH // 2)):  # half full, to leave room
-            self._blocks.append(block)
+        # Half full, to leave room.
+        self._blocks: list[list[OpenSession]] = list(chunks_of(sessions, MAX_BLOCK_LENGTH // 2))
         self._starts = [block[0][START] for block in self._blocks]
         """The start of the first session in each block."""
         self._length = sum(map(len, self._blocks))
@@ -56,8 +56,7 @@ class SessionList:
         return self._length
 
     def __iter__(self) -> Iterator[OpenSession]:
-        for block in self._blocks:
-            yield from block
+        return chain.from_iterable(self._blocks)
 
     def after(self, time: float) -> Iterator[OpenSession]:
         """Yield the sessions that end after `time`, the earliest first."""

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
 from math import inf, isfinite
 from typing import Any
 
@@ -85,17 +86,15 @@ class SliceGrid:
         return self._time_of_cell(cell + self._end_offset if is_second else cell)
 
 
+@dataclass(eq=False, slots=True)
 class Slice:
     """The items of one slice of time."""
 
-    __slots__ = ("item_count", "number", "panes", "table")
-
-    def __init__(self, number: int) -> None:
-        self.number = number
-        self.panes: dict[Any, Entry] = {}
-        self.item_count = 0
-        self.table: KeyedTable | None = None
-        """Tracks the changed panes for checkpoints; None until one needs it."""
+    number: int
+    panes: dict[Any, Entry] = field(default_factory=dict)
+    item_count: int = 0
+    table: KeyedTable | None = None
+    """Tracks the changed panes for checkpoints; None until one needs it."""
 
     def as_table(self, save: Callable[[Any], Any] | None) -> KeyedTable:
         """Return the table of the panes. `save` turns an accumulator into plain data, if that is needed."""
