@@ -24,10 +24,11 @@ from streamweave_lab.connector_base.destination_sink import destination_sinks
 from streamweave_lab.connector_base.driver.after_commit import AfterCommit
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.graph.walks import sources_before
+from streamweave_lab.engine.core.senders import with_senders
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.driver.common import Driver
+    from streamweave_lab.engine.core.runners.node import NodeRunner
     from streamweave_lab.engine.core.turns import Core
     from streamweave_lab.engine.execution_parts import Resume
     from streamweave_lab.graph.graph import Graph
@@ -58,8 +59,7 @@ class StartSteps:
                 self.beginnings.append(Step(name, driver, handover.finish))
             self.checks.append(Step(name, driver, driver.check))
             if resume is not None and driver.is_resumed:
-                upstream = {source.name for source in sources_before(core.graph, name)}
-                sources = [source for source in core.sources if source.node.name in upstream]
+                sources = _sources_of(core, runner)
                 not_replayed = [source.node.name for source in sources if not _can_send_again(source, resume)]
                 # With such sources, the sink keeps its later rows, because they would not come again.
                 self.undoings.append(Step(name, driver, partial(driver.go_back, not_replayed)))
@@ -126,3 +126,8 @@ def _can_send_again(source: SourceRunner, resume: Resume) -> bool:
     if resume.is_older or resume.way_back is not None:
         return source.source._goes_far_back()  # to before its last commit; a server may have deleted those items
     return source.source._goes_back()
+
+
+def _sources_of(core: Core, sink: NodeRunner) -> list[SourceRunner]:
+    """Return the sources whose items can reach `sink`."""
+    return [runner for runner in with_senders(core.runners, sink) if isinstance(runner, SourceRunner)]

@@ -19,11 +19,11 @@ from inspect import getattr_static
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
+from streamweave_lab.engine.core.senders import with_senders
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.code.versions import classes_in, classes_used_by, has_other_versions, name_of
 from streamweave_lab.graph.node import Node, Sink
-from streamweave_lab.graph.walks import nodes_before
 from streamweave_lab.operators.values.copies import at_once, copying_snapshot
 from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.tracebacks.debugger import running_shell
@@ -48,8 +48,8 @@ def fitted_to_the_items(runner: NodeRunner, state: Any) -> Any:
     saved = {cls for cls in classes_in([state]) if has_other_versions(cls)}
     if not saved:
         return state
-    graph = runner.core.graph
-    used = classes_used_by([*nodes_before(graph, runner.node.name), graph[runner.node.name]])
+    core = runner.core
+    used = classes_used_by(core.graph[each.node.name] for each in with_senders(core.runners, runner))
     fitting = {_only_version(cls, used) for cls in saved}
     if fitting != saved and not runner.node.pickled_state:
         with suppress(StateError):  # the versions have other fields, or the state cannot be encoded
