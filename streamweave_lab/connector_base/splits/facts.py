@@ -185,10 +185,11 @@ def _waiting_items(split: Split, sent_count: int) -> int | None:
 
 def _largest_backlogs(backlogs: Mapping[Split, Lag], by_state: _ByState) -> _Listing:
     """Return the splits that are furthest behind, first by seconds and then by items."""
-    sort_keys = {}
-    for split, (_, items, seconds) in backlogs.items():
-        if items or seconds:
-            sort_keys[split] = (-(seconds or 0), -(items or 0), split.rank)
+    sort_keys = {
+        split: (-(seconds or 0), -(items or 0), split.rank)
+        for split, (_, items, seconds) in backlogs.items()
+        if items or seconds
+    }
     largest = nsmallest(MOST_LISTED, sort_keys, key=sort_keys.__getitem__)
     return [(split, state) for split in largest for state, group in by_state.items() if split in group]
 

@@ -321,8 +321,6 @@ class Splits:
         self.is_waiting = bool(heap) and not chosen
         if chosen:
             self.merge = yield from self._new_merge(_parts_up_to(horizon, chosen))
-        else:
-            self.merge = _EMPTY_MERGE
         self._lowest_chosen_key = inf
 
     def _latest_allowed_key(self) -> float:

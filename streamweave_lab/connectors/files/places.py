@@ -138,7 +138,7 @@ class Content:
         def read() -> Generator[bytes, None, None]:
             with url.explain_errors(), closing(download.chunks()) as chunks:
                 for chunk in chunks:
-                    _check_stop(stop)
+                    check_stop(stop)
                     yield chunk
 
         chunks = refuse_web_page(download, stack.enter_context(closing(read())), self.name, wants_data=self.wants_data)
@@ -156,7 +156,7 @@ class Content:
         """Yield the raw chunks of a file. A pipe (`may_block`) is polled first, so that `stop` is noticed."""
         with self._explain_errors():
             while True:
-                _check_stop(stop)
+                check_stop(stop)
                 chunk = _read_if_ready(file, may_block=may_block)
                 if chunk == b"":
                     return
@@ -182,7 +182,7 @@ class Pipe(Content):
         """Yield the raw chunks until the writer ends; with `follow`, until `finish` or `stop` is set."""
         final_reads_left = 2  # one empties the system's buffer, and the next shows whether the writer has more
         while final_reads_left and not self.was_emptied:
-            _check_stop(stop)
+            check_stop(stop)
             is_finishing = self.finish.is_set()
             with self._explain_errors():
                 chunk = _read_if_ready(file, may_block=may_block)
@@ -218,14 +218,15 @@ def temporary_copy(chunks: Iterator[bytes], stop: Event) -> Iterator[IO[bytes]]:
     """Give a temporary file with all chunks, for a format that has its index at its end."""
     with TemporaryFile() as file:
         for chunk in chunks:
-            _check_stop(stop)
+            check_stop(stop)
             with explain_errors(f"a temporary copy in {gettempdir()}", "written", what="a TMPDIR"):
                 file.write(chunk)
         file.seek(0)
         yield file
 
 
-def _check_stop(stop: Event) -> None:
+def check_stop(stop: Event) -> None:
+    """Raise InterruptedError if the source was closed."""
     if stop.is_set():
         raise InterruptedError("the source was closed")
 

@@ -85,8 +85,6 @@ class Url:
         """For a result of `find`, its path in the file system, or its web address."""
         self.name = self._shown.rpartition("/")[2]
         """The name of the file; for a result of `find`, its path from the folder that has all results."""
-        self.size: int | None = None
-        """How many bytes the file had when `find` listed it, if that is known."""
         self.version = ""
         """A text from the listing that changes when the file does."""
 
@@ -168,7 +166,6 @@ class Url:
         """Return the Url of one listed file. `details` is its entry in the listing, with its size and more."""
         file = copy(self)
         file._listed_path = path
-        file.size = details.get("size")
         file.name = path.removeprefix(root)
         file.version = ":".join(str(details[key]) for key in ("size", "ETag", "etag", "mtime", "CRC") if key in details)
         if self.is_web:

@@ -11,7 +11,6 @@ import codecs
 
 from streamweave_lab.connectors.formats.encodings import detect_encoding
 
-# The byte order mark of UTF-32 LE begins with that of UTF-16 LE, so it comes first.
 _WIDE = ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be")
 
 # An error handler that decodes invalid bytes to a lone surrogate. That is not valid in UTF-8 either, so the line stays
@@ -86,11 +85,11 @@ class LineFormat:
 
 def _exact_encoding(sample: bytes, given: str | None) -> str:
     """Return an encoding in which decoding can begin at any line: "utf-16-le" for "utf-16", "utf-8" for "utf-8-sig"."""
-    with_mark = [name for name in _WIDE if sample.startswith("\ufeff".encode(name))]
     encoding = given or detect_encoding(sample)
     name = codecs.lookup(encoding).name
     if name in ("utf-16", "utf-32"):
-        is_big_endian = f"{name}-be" in with_mark or sample.startswith(b"\0")  # ASCII begins with a zero byte there
+        # A big-endian text begins with its byte order mark, or with the zero byte of an ASCII character.
+        is_big_endian = sample.startswith(("\ufeff".encode(f"{name}-be"), b"\0"))
         return f"{name}-be" if is_big_endian else f"{name}-le"
     if name in ("utf-8", "utf-8-sig"):
         return "utf-8"

@@ -19,6 +19,7 @@ from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property, partial
+from itertools import pairwise
 from math import ceil, inf
 from secrets import token_hex
 from typing import TYPE_CHECKING, Any
@@ -255,8 +256,7 @@ class SessionReader(SplitReader):
             yield Chunk(self._split, [], self._position)
             self._checkpoint_due_at = min(self._checkpoint_due_at, SYSTEM_CLOCK.now())
         gaps = dict(self._find_gaps(arrivals))
-        starts = sorted({0, *gaps}) if arrivals else []  # the indexes at which a chunk begins
-        for start, end in zip(starts, [*starts[1:], len(arrivals)], strict=False):
+        for start, end in pairwise(sorted({0, *gaps, len(arrivals)})):  # each gap begins a new chunk
             if start in gaps:  # move the position past the missing ids, so that the gap is reported only once
                 self._position = self._position | {"packet": arrivals[start].packet_id - 1}
                 yield Chunk(self._split, [], self._position, gap=gaps[start])

@@ -69,10 +69,6 @@ class ListReader(TextReader):
         self._restored_state: dict[str, Any] | None = {}
         """The restored state, until the files have been listed."""
         self._file_states: list[_FileState] = []
-        self._size: InputSize | None = None
-        """Estimates the total number of items; None for URLs."""
-        self._sent_before = 0
-        """How many items of the unfinished files were sent before a resume."""
         self._parsing: tuple[str, TextFile, FileSize] | None = None
         """The name, parser and size of the local file that is being read. One tuple, since other threads read it."""
 
@@ -84,8 +80,7 @@ class ListReader(TextReader):
             items_to_come = text.items_to_come(size)
             if items_to_come is not None:
                 estimates[name] = text.items_so_far + items_to_come
-        total = None if self._size is None else self._size.records(estimates)
-        return None if total is None else total - self._sent_before
+        return self._estimate_with(estimates)
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue from a `snapshot` of any version."""
@@ -161,11 +156,10 @@ class ListReader(TextReader):
         if self._files.is_local:
             self._files.check()
             listing = self._files.find()
-            self._files.check_found(listing)
             yield 0
-            return listing
-        yield THREAD_POLL_SECONDS  # the network is first asked in a poll, when it is known whether the run resumes
-        listing = yield from result_of(in_thread(self._find, "streamweave-read-ahead"))
+        else:
+            yield THREAD_POLL_SECONDS  # the network is first asked in a poll, when it is known whether the run resumes
+            listing = yield from result_of(in_thread(self._find, "streamweave-read-ahead"))
         self._files.check_found(listing)
         return listing
 

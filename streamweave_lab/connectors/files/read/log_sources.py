@@ -59,11 +59,6 @@ class _LogParser(GuessingParser[Entry]):
         """Convert one line. Raises: ValueError for a bad line, which then leaves by the port `error`."""
         raise NotImplementedError
 
-    def _note_format(self, **detected: str) -> None:
-        """Note the detected format, for the run's status."""
-        if detected != self.detected_format:
-            self.detected_format = detected
-
 
 def _none_if_dash(text: str | None) -> str | None:
     """Return None for "-", which logs write for a missing value."""
@@ -272,9 +267,9 @@ class _SyslogParser(_LogParser):
     def _time(self, parts: Mapping[str, Any]) -> datetime | None:
         """Return the time of a line from its groups. Only RFC 3164 has no "stamp", and only RFC 5424 has "data"."""
         if parts["stamp"] is None:
-            self._note_format(format="RFC 3164", zone=str(self._zone))
+            self.detected_format = {"format": "RFC 3164", "zone": str(self._zone)}
             return self._with_year(_MONTHS.index(parts["month"]) + 1, f"{parts['day']:0>2}T{parts['clock']}")
-        self._note_format(format="RFC 5424" if "data" in parts else "rsyslog")
+        self.detected_format = {"format": "RFC 5424" if "data" in parts else "rsyslog"}
         if parts["stamp"] == "-":
             return None
         if not _STAMP.fullmatch(parts["stamp"]):
@@ -376,7 +371,7 @@ class _AccessParser(_LogParser):
         if " " in user and (ident != "-" or "-" in user.split(" ")):
             vhost, client, ident, user = self._with_vhost(client, ident, *user.split(" ", 1))
             form = f"vhost_{form}"
-        self._note_format(format=form)
+        self.detected_format = {"format": form}
         request = _unescaped(request)
         parts = _REQUEST.fullmatch(request or "")
         method, path, protocol = parts.groups() if parts else (None, None, None)

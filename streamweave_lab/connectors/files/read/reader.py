@@ -14,6 +14,7 @@ from threading import Event
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.connectors.files.byte_input import THREAD_POLL_SECONDS
+from streamweave_lab.connectors.files.input_size import InputSize
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.errors import StateError
 
@@ -43,6 +44,10 @@ class Reader:
         self._splits = splits
         self._findings = findings
         self._is_multi_file = files.is_multi_file
+        self._size: InputSize | None = None
+        """Estimates the total number of items from the sizes of the files; None if the reader cannot know them."""
+        self._sent_before = 0
+        """How many items of the unfinished files were sent before a resume."""
         self._stop = Event()
         """Set on closing, to end the waits of background threads."""
 
@@ -85,7 +90,12 @@ class Reader:
 
     def estimate_total_items(self) -> float | None:
         """Estimate how many items this reader sends in its whole life; None if unknown. Any thread may call this."""
-        return None
+        return self._estimate_with({})
+
+    def _estimate_with(self, estimates: dict[str, float]) -> float | None:
+        """Estimate that total, with newer estimates for the items of some files."""
+        total = None if self._size is None else self._size.records(estimates)
+        return None if total is None else total - self._sent_before
 
     def count_unread(self) -> Steps[float | None]:
         """Return about how many items of followed files are not in the splits yet; None if nobody can tell.

@@ -123,6 +123,10 @@ class FileSourceBase(InSplits[T], Divisible):
         """The folder at which relative paths begin. Only a worker changes it."""
         self._has_several = self._files.is_multi_file  # whether there can be more than one file
         self._files.check()
+        if follow and not self._follows_logs and not self._has_several:
+            raise GraphError(
+                f"{self!r}: follow= waits for new files, and {self.path} is one; give a folder or a pattern"
+            )
 
     def _new_reader(self, files: FileSet, splits: Splits) -> Reader:
         """Return the reader for this format, which puts the items of `files` into `splits`."""

@@ -147,9 +147,7 @@ class GrowingFile:
     def mark_at(self, size: int) -> dict[str, Any]:
         """Return the mark that the file had when it had `size` bytes."""
         start = max(0, size - TAIL)
-        mark = self._mark(size, self.read(start)[: size - start])
-        self._file.seek(0, os.SEEK_END)
-        return mark
+        return self._mark(size, self.read(start)[: size - start])
 
     def folder(self) -> Path:
         """Return the folder in which the file is now, or at least was."""

@@ -68,7 +68,7 @@ class Journal:
         self._db = db
         self._name = table
         self._quoted_name = quote(table)
-        self._deletions = Deletions(db, table)
+        self.deletions = Deletions(db, table)
         self.writer = uuid4().hex
         self.sequence = 0
         """The number of the last snapshot with new rows; 0 before the first."""
@@ -107,15 +107,11 @@ class Journal:
         self._db.execute(
             f"CREATE TABLE IF NOT EXISTS {WRITERS} (writer TEXT PRIMARY KEY, name TEXT COLLATE NOCASE, since INTEGER)"
         )
-        self._deletions.create_tables()
-
-    def record_deletions(self) -> None:
-        """Record deletions from the table from now on, in the open transaction."""
-        self._deletions.start()
+        self.deletions.create_tables()
 
     def delete_all_rows(self) -> None:
         """Delete all rows of the table, and turn the ranges of all its writers into `_NO_ROWS`."""
-        self._deletions.delete_all_rows()
+        self.deletions.delete_all_rows()
         if not exists(self._db, WRITERS):
             return
         of_table = f"writer IN (SELECT writer FROM {WRITERS} WHERE name = ?)"
@@ -151,7 +147,7 @@ class Journal:
                 f"DELETE FROM {JOURNAL} WHERE writer = ? AND sequence <= ?", (self.writer, sequence - _SNAPSHOTS_KEPT)
             )
         if last_before < self._last_written:  # SQLite has reused ids, which the trigger may no longer watch
-            self._deletions.include_from(last_before + 1)
+            self.deletions.include_from(last_before + 1)
         self._last_written = last
         self.has_new_rows = True
 
@@ -215,12 +211,12 @@ class Journal:
         if not exists(self._db, WRITERS) or self._since(writer) is None:
             self.create(since=_ON_A_SHARD)
             self._add(writer, first, *_NO_ROWS)  # marks from where the journal knows this writer's rows
-        self._deletions.start()
+        self.deletions.start()
         self._remove_deleted()
         before = self._last_row()
         yield
         self._add(writer, end, before + 1, self._last_row())
-        self._deletions.include_from(before + 1)
+        self.deletions.include_from(before + 1)
         if first // _ROWS_BETWEEN_CLEANUPS < end // _ROWS_BETWEEN_CLEANUPS:  # the count has passed a multiple
             self._forget_old_writes()
 
@@ -284,7 +280,7 @@ class Journal:
         """Delete rows, and return their number and whether that was all. Ranges whose ids may be reused stay."""
         if not ranges or not exists(self._db, self._name):
             return 0, True
-        if deletions_recorded and not self._deletions.is_complete:  # the table was recreated, so its ids are new
+        if deletions_recorded and not self.deletions.is_complete:  # the table was recreated, so its ids are new
             return 0, False
         rows = 0
         all_deleted = True
@@ -296,7 +292,7 @@ class Journal:
                 rows += self._db.execute(delete, (first, last)).rowcount
             elif self._has_row(first, last):
                 all_deleted = False
-        self._deletions.take()  # discard the trigger's record of these deletions
+        self.deletions.take()  # discard the trigger's record of these deletions
         return rows, all_deleted
 
     def _ignore_old_deletions(self) -> None:
@@ -306,11 +302,11 @@ class Journal:
             f"SELECT min(first) FROM {JOURNAL} JOIN {WRITERS} USING (writer) WHERE name = ? AND last >= first",
             (self._name,),
         ).fetchone()
-        self._deletions.ignore_before(oldest or 0)
+        self.deletions.ignore_before(oldest or 0)
 
     def _remove_deleted(self) -> None:
         """Remove the ids of deleted rows from the journal."""
-        deleted = self._deletions.take()
+        deleted = self.deletions.take()
         if not deleted:
             return
         ranges = self._db.execute(

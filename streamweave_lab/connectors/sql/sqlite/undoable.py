@@ -231,7 +231,7 @@ class SQLiteUndoable(Undoable):
         self._insert = None
         insert = self._destination.prepare(db, self._destination.types or {})
         if self._records_rows:
-            opened.journal.record_deletions()
+            opened.journal.deletions.start()
         if exists(db, _STORE_TABLE):  # the store must be able to write between two checkpoints
             opened.every_batch = True
         self._insert = insert

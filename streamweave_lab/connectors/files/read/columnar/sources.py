@@ -18,7 +18,7 @@ from threading import Event
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connectors.files.file_set import Paths
-from streamweave_lab.connectors.files.places import Content
+from streamweave_lab.connectors.files.places import Content, check_stop
 from streamweave_lab.connectors.files.read.records.batches import Records, with_types
 from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.formats.record_types import check_types
@@ -166,8 +166,7 @@ class _ColumnarSource(RecordSource, GivesColumns):
                         present = sought.intersection(_rows_of(file, content).names)
                         is_in_some_file |= dict.fromkeys(present, True)
                         sought -= present
-            if stop.is_set():
-                raise InterruptedError("the source was closed")
+            check_stop(stop)
             # Remember the names that no file has, except those in `columns`: such a name fails the run, and a resumed
             # run must look for it again.
             is_in_some_file |= dict.fromkeys(sought.difference(self.columns or ()), False)

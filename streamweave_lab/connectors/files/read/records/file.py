@@ -14,7 +14,7 @@ from pathlib import Path
 from threading import Event
 from typing import NamedTuple
 
-from streamweave_lab.connectors.files.places import Content
+from streamweave_lab.connectors.files.places import Content, check_stop
 from streamweave_lab.connectors.files.read.records.batches import Records
 from streamweave_lab.connectors.files.urls import Url
 
@@ -117,8 +117,7 @@ class RecordFile:
         is_verified = progress.taken == 0
         with closing(batches):
             for records in batches:
-                if stop.is_set():
-                    raise InterruptedError("the source was closed")
+                check_stop(stop)
                 if not is_verified:
                     already_read = progress.taken - records.first  # `first` is the batch's index in the file
                     if already_read > len(records.items):

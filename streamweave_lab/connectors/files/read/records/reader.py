@@ -143,10 +143,6 @@ class RecordReader(Reader):
         self._upcoming: deque[_FileState] = deque()
         """The files that will probably be opened next."""
         self._detected: dict[str, str] = {}
-        self._size: InputSize | None = None
-        """Estimates the total number of records; None with `follow`."""
-        self._sent_before = 0
-        """How many records of the unfinished files were sent before a resume."""
         self._kept_bytes = 0
         """How many bytes of pickled records the peeks since the last listing have kept."""
         self._last_rank = 0
@@ -159,11 +155,6 @@ class RecordReader(Reader):
     def detected_format(self) -> dict[str, str]:
         """What was detected about the format of the file that was read last."""
         return self._detected
-
-    def estimate_total_items(self) -> float | None:
-        """Estimate the records from what the files say of themselves, and from the sizes of the others."""
-        total = None if self._size is None else self._size.records({})
-        return None if total is None else total - self._sent_before
 
     def count_unread(self) -> Steps[float | None]:
         """Estimate the unread records. A file that was not opened counts as the mean of the others."""

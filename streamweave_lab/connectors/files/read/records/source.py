@@ -6,59 +6,21 @@ thread and keeps the position in each. Such a file cannot be appended to, so `fo
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Mapping
-from datetime import datetime
+from collections.abc import Generator
 from threading import Event
 from typing import Any
 
 from streamweave_lab.connector_base.splits.splits import Splits
-from streamweave_lab.connectors.files.file_set import FileSet, Paths
+from streamweave_lab.connectors.files.file_set import FileSet
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.reader import Reader
 from streamweave_lab.connectors.files.read.records.batches import Records
 from streamweave_lab.connectors.files.read.records.reader import RecordReader
 from streamweave_lab.connectors.files.read.source_base import FileSourceBase
-from streamweave_lab.durations import Duration
-from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.fields.picking import Names
-from streamweave_lab.graph.fields.times import Zone
 
 
 class RecordSource(FileSourceBase[Any]):
     """A source that reads files of records. `Lines` documents the arguments."""
-
-    def __init__(
-        self,
-        name: str,
-        path: Paths,
-        *,
-        follow: bool,
-        time: Callable[[Any], float | datetime] | Names | None,
-        zone: Zone | None = None,
-        lag: Duration,
-        idle_after: Duration | None,
-        ahead: Duration | None,
-        file_column: str | None = None,
-        partitions: bool | None = None,
-        storage_options: Mapping[str, Any] | None,
-    ) -> None:
-        super().__init__(
-            name,
-            path,
-            follow=follow,
-            time=time,
-            zone=zone,
-            lag=lag,
-            idle_after=idle_after,
-            ahead=ahead,
-            file_column=file_column,
-            partitions=partitions,
-            storage_options=storage_options,
-        )
-        if follow and not self._has_several:  # `path` names a single file
-            raise GraphError(
-                f"{self!r}: follow= waits for new files, and {self.path} is one; give a folder or a pattern"
-            )
 
     def _new_reader(self, files: FileSet, splits: Splits) -> Reader:
         """Return a reader of these files. It notes what it detects, such as an encoding, in `_findings`."""

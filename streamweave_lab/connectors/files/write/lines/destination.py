@@ -97,10 +97,6 @@ class LinesDestination:
         if needs_folder or not self.path.exists():
             check_can_create(self.path, self.path.parent)
 
-    def item(self, row: bytes) -> Any:
-        """Return the value in a line."""
-        return json.loads(row)
-
     def close(self) -> None:
         """Do nothing: no file stays open."""
 

@@ -254,17 +254,19 @@ class FileSeries:
         if not data:
             return
         if self._ended_part:
-            self._enter_new_part(self.file.mark(), data)
+            self._enter_new_part(self.file.mark(), data, *self._ended_part)
         size, tail = self.file.size, self.file.tail
         if (start := self.file.append(data)) != size:  # another program has emptied or extended it at this very moment
             before = self.file.mark() | {"bytes": size, "tail": digest(tail)}
-            self._ended_part = before, str(self._path.parent), False
-            self._enter_new_part(self.file.mark_at(start), data)
+            self._enter_new_part(self.file.mark_at(start), data, before, str(self._path.parent), own=False)
 
-    def _enter_new_part(self, mark: dict[str, Any], data: bytes) -> None:
-        """Enter in the record that a part begins at `mark`, with the lines `data`."""
-        assert self._ended_part is not None  # noqa: S101 - the callers have checked it
-        before, folder, own = self._ended_part
+    def _enter_new_part(
+        self, mark: dict[str, Any], data: bytes, before: dict[str, Any], folder: str, own: bool
+    ) -> None:
+        """Enter in the record that a part begins at `mark`, with the lines `data`.
+
+        The other arguments describe the part that has ended, as in `Entry`.
+        """
         self._ended_part = None
         head = data[:TAIL]  # an empty file has no tail, so its first bytes will identify it
         mark |= {"head": digest(head), "head_bytes": len(head)}

@@ -108,13 +108,12 @@ def _has_mark(place: Path, mark: dict[str, Any]) -> bool:
     size = mark["bytes"]
     head = mark.get("head")
     try:
-        if not size and head is None:  # it had no line yet that could identify it
+        if size:
+            return bool(mark_in(place, size)["tail"] == mark["tail"])
+        if head is None:  # it had no line yet that could identify it
             return place.suffix not in _COMPRESSED and place.stat().st_ino == mark["file"]
-        with open_file(place, "rb") as file:
-            if not size:  # it was empty then, so compare the bytes that came first
-                return bool(digest(file.read(mark["head_bytes"])) == head)
-            start = file.seek(max(0, size - TAIL))
-            return bool(digest(file.read(size - start)) == mark["tail"])
+        with open_file(place, "rb") as file:  # it was empty then, so compare the bytes that came first
+            return bool(digest(file.read(mark["head_bytes"])) == head)
     except (OSError, EOFError, lzma.LZMAError):
         return False
 
@@ -145,9 +144,7 @@ def open_file(place: Path, mode: str, suffix: str | None = None) -> IO[bytes]:
 
 def _with_inode(path: Path, inode: int, folders: set[Path]) -> Iterator[Path]:
     """Yield files with this inode, in the folder of `path` and in `folders`."""
-    for entry in _entries(path, folders):
-        if entry.inode() == inode and entry.is_file():
-            yield Path(entry)
+    return (Path(entry) for entry in _entries(path, folders) if entry.inode() == inode and entry.is_file())
 
 
 def _in_nearby_folders(path: Path, inode: int) -> Iterator[Path]:

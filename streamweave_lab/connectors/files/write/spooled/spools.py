@@ -158,17 +158,13 @@ class Spools:
         """Return the numbers of the spools that exist."""
         return sorted(int(file.stem.partition("-")[2]) for file in self.counts.folder.glob(f"{writer}-*.spool"))
 
-    def draft(self, number: int) -> Path:
-        """Return a new name for a file that is not whole yet."""
-        return self.counts.folder / f"{number}-{uuid4().hex}.draft"
-
     def publish(self, writer: str, number: int, schema: Any, is_done: Callable[[], bool] = lambda: False) -> None:
         """Write the file of a spool as a draft, and give it its name in one step.
 
         In a cluster, a worker that was thought dead may do this at the same time as its successor. `is_done` returns
         whether the other one has finished the file; then this one leaves it alone.
         """
-        draft = self.draft(number)
+        draft = self.counts.folder / f"{number}-{uuid4().hex}.draft"
         target = numbered_file(self.path, number)
         with explain_errors(target, "written"):
             try:

@@ -37,7 +37,7 @@ class TableFile(FileSink):
         super().__init__(name, path, mode, max_bytes, max_seconds)
         self.max_rows = max_rows
         check_mode_and_limits(self, mode, max_rows=max_rows)
-        if self.path.is_dir() or (self.path.exists() and not self.path.is_file()) or os.fspath(path) == "-":
+        if (self.path.exists() and not self.path.is_file()) or os.fspath(path) == "-":
             raise GraphError(f"{self!r}: {self.path} is not a regular file; give the path of a file in a folder")
 
     def destination(self) -> Destination:
