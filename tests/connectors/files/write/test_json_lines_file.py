@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from pydantic import BaseModel
 
 from streamweave_lab import Collect, Failure, Graph, Replay
+from streamweave_lab.connector_base.destination import optional_method
 from streamweave_lab.connectors import JSONLines, JSONLinesFile
 from streamweave_lab.errors import GraphError, RunFailedError, StateError
 from streamweave_lab.testing import Drive
@@ -224,3 +225,11 @@ def test_what_cannot_be_is_told_when_it_is_drawn(tmp_path):
 
 def test_it_says_what_it_guarantees(path):
     assert JSONLinesFile("rows", path).guarantee == "effectively once"
+
+
+@pytest.mark.parametrize("value", [1, 10**30, 0.1, float("nan"), "é\n", None, True])
+def test_plain_rows_are_encoded_as_a_batch_into_the_same_lines(path, value):
+    sink = JSONLinesFile("rows", path)
+    items = [{"n": n, "value": value, 7: None} for n in range(10)]
+    lines_of_batch = optional_method(sink.destination(), "rows")
+    assert lines_of_batch(items) == [sink.line_for(item) for item in items]

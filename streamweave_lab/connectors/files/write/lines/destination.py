@@ -64,9 +64,7 @@ class LinesDestination:
     def __init__(self, sink: JSONLinesFile) -> None:
         self._sink = sink
         self.path = sink._full_path()
-        # The methods of a `Destination` that turn one item, or a batch, into lines.
-        self.row = sink.line_for
-        self.rows = sink._lines_for
+        self.row = sink.line_for  # the method of a `Destination` that turns one item into a line
         self._counts = Counts(self.path)
         self._pieces: list[_Piece] = []
         """The pieces that may not be written yet."""
@@ -96,6 +94,10 @@ class LinesDestination:
         check_free(self.path, self._sink.name)
         if needs_folder or not self.path.exists():
             check_can_create(self.path, self.path.parent)
+
+    def rows(self, items: list[Any]) -> list[bytes] | None:
+        """Return the lines of a whole batch; None if its items must be converted one by one."""
+        return self._sink._lines_for(items)
 
     def close(self) -> None:
         """Do nothing: no file stays open."""
