@@ -97,8 +97,6 @@ class Url:
     @property
     def is_multi_file(self) -> bool:
         """Whether this is a pattern, or a folder, which ends in "/". A web address is a pattern only with a "*"."""
-        if self._listed_path is not None:
-            return False
         path = next(part for part in self._shown.split("::") if "://" in part)
         return "*" in path if self.is_web else path.endswith("/") or glob.has_magic(path)
 
@@ -124,13 +122,11 @@ class Url:
     def find(
         self, *, deep: bool = False, stop: Event | None = None, warn: Callable[[str, str], None] = warn_nobody
     ) -> list[Url]:
-        """Return the files that this means now, in the order of their names, except hidden ones.
+        """Return the files that this folder or pattern means now, in the order of their names, except hidden ones.
 
         With `deep`, a folder also means the files of its subfolders. A part of the path that exists under its very
         name, such as "data [old]", is not a pattern. `stop` and `warn` are as for `download`. Raises: OSError.
         """
-        if not self.is_multi_file:
-            return [self]
         hooks = _Hooks(stop or Event(), warn)
         with self.explain_errors(), ExitStack() as stack:
             if self.is_web:
