@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, Any, cast
 from streamweave_lab import connectors, errors, operators
 from streamweave_lab.config.model import Config, live
 from streamweave_lab.graph.batch import Batch, Failure
+from streamweave_lab.graph.checks.familiar_names import hint_for
 from streamweave_lab.graph.completion import complete_nodes as _complete_nodes
 from streamweave_lab.graph.fields.expressions import Expression, col
 from streamweave_lab.graph.fields.settings import setting
@@ -66,6 +67,7 @@ if TYPE_CHECKING:
     from streamweave_lab.operators import (
         Assign,
         Batches,
+        Call,
         Collect,
         CombineLatest,
         Count,
@@ -139,6 +141,7 @@ __all__ = [
     "Batch",
     "Batches",
     "Calendar",
+    "Call",
     "Chunk",
     "Collect",
     "CombineLatest",
@@ -283,16 +286,6 @@ _MODULES_OF_LAZY_NAMES = {
 """The modules of names that are imported on first use, because drawing a graph does not need them."""
 
 
-_AGGREGATES_OF_PANDAS = {
-    "median": 'sw.quantiles("temp", 0.5)',
-    "nunique": "sw.count_distinct",
-    "n_unique": "sw.count_distinct",
-    "idxmax": "sw.max_by",
-    "idxmin": "sw.min_by",
-}
-"""Our spelling of each aggregate whose name users of pandas and Polars try first."""
-
-
 def __getattr__(name: str) -> Any:
     if name in __all__ and name in operators.__all__:
         globals()[name] = found = getattr(operators, name)  # kept, because a function may use it for each item
@@ -303,10 +296,8 @@ def __getattr__(name: str) -> Any:
         return getattr(import_module(_MODULES_OF_LAZY_NAMES[name]), name)
     if name == "testing":
         return import_module("streamweave_lab.testing")
-    hint = f"; it is sw.connectors.{name}" if name in connectors.__all__ else ""
-    if name in _AGGREGATES_OF_PANDAS:
-        hint = f"; write {_AGGREGATES_OF_PANDAS[name]}"
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}{hint}")
+    hint = f"it is sw.connectors.{name}" if name in connectors.__all__ else hint_for(name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}" + (hint and f"; {hint}"))
 
 
 def __dir__() -> list[str]:

@@ -11,6 +11,7 @@ Text is calculated with fractions, so that "100ms" is exactly the float 0.1. Mon
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import timedelta
 from fractions import Fraction
 from math import inf
@@ -47,6 +48,7 @@ _CALENDAR_UNITS = frozenset(
 _PANDAS_CALENDAR_UNITS = frozenset(["MS", "ME", "QS", "QE", "YS", "YE"])
 """The codes of pandas for the start and end of a month, quarter or year. Case matters: "ms" is milliseconds."""
 _MAX_TEXT_LENGTH = 100
+_HIGHEST_RATE = 1_000_000
 
 _NUMBER = r"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)"
 _NUMBER_AND_UNIT = rf"{_NUMBER}\s*([^\W\d_]+)\s*"
@@ -117,6 +119,26 @@ def parse_duration(text: str) -> float:
     parts = _split_iso_text(unsigned.upper()) if is_iso else _split_text(unsigned)
     seconds = sum((Fraction(number) * _seconds_per_unit(number, unit) for number, unit in parts), Fraction())
     return _int_or_float(sign * seconds)
+
+
+def parse_rate(rate: Any) -> float:
+    """Return the calls of a second for a number or text such as "300/min". Raises: ValueError, with the rule."""
+    with suppress(ValueError, TypeError, ArithmeticError):
+        if isinstance(rate, str):
+            calls, period = re.split("/| per ", rate)
+            rate = float(calls) / parse_duration(f"1{period}" if period.strip().isalpha() else period)
+        if not isinstance(rate, bool) and 0 < rate <= _HIGHEST_RATE:
+            return float(rate)
+    raise ValueError(f'must be like "300/min", "5/s" or "20/10s", above 0 and at most {_HIGHEST_RATE:,} a second')
+
+
+def rate_text(rate: float) -> str:
+    """Return the calls of a second as text for `parse_rate`, such as "200/s", "300/min" or "10/h"."""
+    for unit in ("s", "min", "h", "day"):
+        calls = round(rate * _SECONDS_BY_UNIT[unit], 9)
+        if calls.is_integer() and calls >= (10 if unit == "s" else 1):
+            return f"{calls:.0f}/{unit}"
+    return f"{rate}/s"
 
 
 def _seconds_or_bool(owner: object, argument: str, value: Any) -> float:

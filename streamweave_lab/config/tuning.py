@@ -20,7 +20,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from streamweave_lab.config.aliases import fields_of, spellings
-from streamweave_lab.durations import as_seconds
+from streamweave_lab.durations import as_seconds, parse_rate
 
 Arguments = dict[str, float | None]
 """The values of some arguments of one node. Durations are in seconds."""
@@ -215,6 +215,8 @@ def _plain(number: Any) -> float:
 _CHECKS: dict[str, Callable[[Any], float | None]] = {
     "concurrency": _concurrency,
     "timeout": _or_none(_seconds_above_zero),
+    "rate": _or_none(lambda value: _plain(parse_rate(value))),
+    "batch": _count,
     "lag": _seconds_from_zero,
     "idle_after": _or_none(_seconds_from_zero),
     "speed": _speed,

@@ -12,6 +12,7 @@ from math import inf
 
 from streamweave_lab.config.form import Form, Setting
 from streamweave_lab.config.tuning import MAX_CONCURRENCY, Arguments, section_among
+from streamweave_lab.durations import rate_text
 
 IN_THE_CODE = "code"
 """The source of an argument that is not tuned."""
@@ -27,6 +28,8 @@ _ARGUMENTS = (
         unit="at once",
     ),
     Setting("timeout", "duration", description="A call that takes longer fails", optional=True, limits={"gt": 0}),
+    Setting("rate", "text", description="The most calls, such as 300/min", optional=True),
+    Setting("batch", "integer", description="How many items a call gets at most", limits={"ge": 1}),
     Setting("lag", "duration", description="How long it waits for items that are out of order", limits={"ge": 0}),
     Setting(
         "idle_after",
@@ -70,6 +73,8 @@ def argument_text(argument: str, value: float | None) -> str | None:
     """Return the value of an argument as the form shows and reads it, such as "16", "70s" or "2min"."""
     if value is None or value == inf:  # both mean that there is no limit
         return None
+    if argument == "rate":
+        return rate_text(value)
     number = f"{value:.9f}".rstrip("0").removesuffix(".")  # a duration cannot be read with an exponent
     if argument not in _BY_NAME or _BY_NAME[argument].kind != "duration":
         return number

@@ -6,6 +6,7 @@ import re
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from streamweave_lab.graph.checks.familiar_names import hint_for
 from streamweave_lab.typehints import annotations_of, as_written
 
 _PORT_TYPE = re.compile(r"^(?:\w+\.)*(In|Out)\b")
@@ -65,4 +66,4 @@ def _missing_attribute_message(node: Any, name: str) -> str:
         hint = f"its ports are {', '.join(ports)}"
         if result_attributes:
             hint += f"; what it received in a run is in .{result_attributes[0]}"
-    return f"{kind.__name__} {vars(node).get('name', '')!r} has no {name!r}; {hint}"
+    return f"{kind.__name__} {vars(node).get('name', '')!r} has no {name!r}; {hint_for(name) or hint}"

@@ -23,8 +23,10 @@ from streamweave_lab.config.model import Config, NoSettings
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import CallTimeoutError, GraphError, NotRunningError, StateError
 from streamweave_lab.graph.batch import Batch, BehindTime, Failure, behind
+from streamweave_lab.graph.checks.familiar_names import check_keywords
 from streamweave_lab.graph.checks.plain_attributes import plain_attributes
 from streamweave_lab.graph.checks.user_functions import ignored_result_error
+from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.declared_ports import DeclaredPorts, attribute_of
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.settings import give_settings
@@ -446,6 +448,8 @@ class Node(DeclaredPorts):
             """Keep the arguments, and check that the name comes first."""
             if args and callable(args[0]) and next(iter(signature_of(cls).parameters), None) == "name":
                 raise GraphError(f'the name of a node comes first: {cls.__name__}("name", …)')
+            if kwargs and is_package_module(cls.__module__):
+                check_keywords(cls, kwargs)
             # Let `emit` copy arrays too if NumPy or pandas is imported by now. A run copies its nodes when it starts,
             # also on a worker, and so comes by here.
             learn_array_types()

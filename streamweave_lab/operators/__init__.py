@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.operators.replay.replay import Replay
 
 if TYPE_CHECKING:
+    from streamweave_lab.operators.calls.call import Call
     from streamweave_lab.operators.clocked.batches import Batches
     from streamweave_lab.operators.clocked.delay import Delay
     from streamweave_lab.operators.clocked.retry import Retry
@@ -57,6 +58,7 @@ if TYPE_CHECKING:
 __all__ = [
     "Assign",
     "Batches",
+    "Call",
     "Collect",
     "CombineLatest",
     "Count",
@@ -124,6 +126,7 @@ _NAMES_BY_MODULE = {
     "reduce": ("Reduce",),
     "rolling.rolling": ("Rolling", "previous"),
     "top_k": ("Ranking", "TopK"),
+    "calls.call": ("Call",),
     "clocked.retry": ("Retry",),
     "route": ("Iterate", "Route"),
     "reshaping.assign": ("Assign",),

@@ -109,7 +109,10 @@ class FunctionNode(Node, TakesSettings):
         if concurrency < 1:
             raise GraphError(f"{self!r}: concurrency must be at least 1, not {concurrency}")
         if concurrency > 1 and not self.awaits:
-            raise GraphError(f"{self!r}: concurrency={concurrency} needs a coroutine function, not {self._f!r}")
+            raise GraphError(
+                f"{self!r}: concurrency={concurrency} needs a coroutine function, not {self._f!r}; "
+                "sw.Call runs a plain function in threads"
+            )
         self.concurrency = concurrency
 
     def _check_kind(self, f: Callable[..., Any]) -> None:

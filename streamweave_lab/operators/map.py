@@ -436,7 +436,7 @@ class MapAsync(Step[I_contra, O_co], FunctionNode):
 
     A call that takes more than `timeout` seconds is cancelled and has a second to clean up; its item leaves by `error`
     with a CallTimeoutError. A node abandons at most 100 calls that do not end; the next one hangs. Without `timeout`, a
-    call that hangs makes the run not ready.
+    call that hangs makes the run not ready. A `Call` also has a rate, further attempts, batches and threads.
 
     Raises: GraphError if `concurrency` is less than 1.
     """

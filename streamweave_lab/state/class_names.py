@@ -151,6 +151,8 @@ FIRST_NAMES: Final = {
     "jupyter.trace.widget:TracePicture": "streamweave_lab.jupyter.trace.widget:TracePicture",
     "operators.asynchronous:MapAsync": "streamweave_lab.operators.map:MapAsync",
     "operators.batches:Batches": "streamweave_lab.operators.clocked.batches:Batches",
+    "operators.calls.attempts:WrongResultsError": "streamweave_lab.operators.calls.attempts:WrongResultsError",
+    "operators.calls.call:Call": "streamweave_lab.operators.calls.call:Call",
     "operators.combine_latest:CombineLatest": "streamweave_lab.operators.combining.combine_latest:CombineLatest",
     "operators.each:Filter": "streamweave_lab.operators.map:Filter",
     "operators.each:FlatMap": "streamweave_lab.operators.map:FlatMap",

@@ -54,6 +54,13 @@ DECLARED = (
         metric="out_of_order_items",
         help="Items that a KeyedStep without in_order took after a later one of their key.",
     ),
+    NodeCounter(
+        "failed_attempts",
+        "{things}",
+        "failed attempt",
+        "failed_attempts",
+        "Calls of a Call or Retry that failed, whether or not they were tried again.",
+    ),
 )
 """These are None in a node whose facts do not declare them."""
 COUNTERS = (*OF_ALL_NODES, *DECLARED)

@@ -238,6 +238,10 @@ class NodeStatus(_Document):
     """Its policy in the graph's `supervise`, such as "restart"; None if its failure fails the run."""
     traits: tuple[str, ...] = ()
     """What it declares about itself: "filters", "makes windows", "replays", "has timers" or "holds by clock"."""
+    failed_attempts: int | None = None
+    """Of a Call or Retry: calls that failed, whether or not they were tried again."""
+    limited_by: str | None = None
+    """Of a Call: why it makes no more calls, if that is not its slots, such as "its rate of 300/min is the limit"."""
 
     @property
     def is_away(self) -> bool:

@@ -87,8 +87,8 @@ def check_node(runner: NodeRunner) -> None:
     if isinstance(runner, AsyncRunner):  # the node awaits a call for each item, several at a time
         limit = max(runner.node.concurrency, runner.most_slots)  # a lower concurrency cancels no call
         require(runner.in_flight <= limit, f"{name} awaits {runner.in_flight} items, of at most {limit}")
-        # `in_slots` counts the items inside the node: up to `limit` in calls, and as many results that wait to be sent.
-        require(runner.in_slots() <= 2 * limit, f"{name} keeps {runner.in_slots()} items, of at most {2 * limit}")
+        held = runner.in_slots()
+        require(held <= runner.most_held, f"{name} keeps {held} items, of at most {runner.most_held}")
 
 
 def require(condition: bool, message: str) -> None:

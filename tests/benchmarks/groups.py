@@ -9,6 +9,7 @@ from tests.benchmarks.throughput import throughput
 
 MODULES = (
     "slow_sink",
+    "calls",
     "slow_graphs",
     "idle_branches",
     "bulk_sinks",

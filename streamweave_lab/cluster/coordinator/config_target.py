@@ -89,7 +89,8 @@ class ShardsTarget:
             restarts = node.restarts
             if node.resting_seconds is not None:  # it waits for a restart that is not counted yet
                 restarts += 1
-            nodes[node.name] = Work(items=item_count(node), errors=node.errors, restarts=restarts)
+            batch = int(status.tunable.get(node.name, {}).get("batch") or 1)
+            nodes[node.name] = Work(item_count(node), node.errors, restarts, (node.failed_attempts or 0) * batch)
         return Health(nodes, tuple(each.without_item for each in reasons_of(status)))
 
     def refusals(self) -> tuple[str, ...]:

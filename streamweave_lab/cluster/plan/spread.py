@@ -231,7 +231,11 @@ def _kept_in_order(graph: Graph) -> dict[str, str]:
 
 
 def _is_stateless(node: Node) -> bool:
-    return node.spread == "anywhere" and _hook_added_by_user(node, "spread", _STATE_HOOKS) is None
+    return (
+        node.spread == "anywhere"
+        and not facts_of(node).limits_rate
+        and _hook_added_by_user(node, "spread", _STATE_HOOKS) is None
+    )
 
 
 def _why_on_one_shard(node: Node) -> str | None:
@@ -250,6 +254,8 @@ def _why_on_one_shard(node: Node) -> str | None:
         if _hook_added_by_user(node, None, ("configure",)) and any(_refers_to_node(key, node) for key in keys):
             return "has a key that may change with the configuration; use a key function that needs only the item"
         return None
+    if node.spread == "anywhere" and facts_of(node).limits_rate:
+        return "keeps one rate for the whole run; its concurrency counts only once"
     if node.spread == "anywhere":
         hook = _hook_added_by_user(node, "spread", _STATE_HOOKS)
         return f'defines {hook}() and so may keep something; if it does not, set spread = "anywhere" in its class'

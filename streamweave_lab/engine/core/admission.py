@@ -288,7 +288,7 @@ class Admission:
         if runner.activity is BLOCKED and any(_is_stalled(channel, rooms) for channel in runner.out_channels):
             return
         done, unfinished = runner.done, runner.unfinished  # counts of the items that the node has taken
-        slots = runner.slot_count or 1
+        slots = runner.items_to_fill(runner.slot_count) or 1
         if done or unfinished:
             receiver.began = min(receiver.began, now)
         per_item = receiver.speed.seconds_per_item(runner.seconds_run(now), done, slots) if done else None
@@ -352,7 +352,7 @@ class Admission:
         # The first few items say little about the others, so the allowance only grows with the items that are done.
         ramp = 2 * done
         if slots:
-            is_quick = per_item is not None and per_item * slots <= _LONG_CALL_SECONDS
+            is_quick = per_item is not None and per_item * runner.items_to_fill(slots) <= _LONG_CALL_SECONDS
             waiting = int(min(rate * self._queue_seconds, ramp)) if is_quick else 0
             spare = 1 if slots <= _FEW_SLOTS else 0
             if spare and per_item is not None and not is_quick:
@@ -360,7 +360,8 @@ class Admission:
                 spare = int(receiver.load.share < _FULL_LOAD)
             if slots < runner.slot_count and isinstance(runner, AsyncRunner):
                 slots = max(slots, runner.in_flight)  # calls that have begun need no slot afterwards
-            return _Allowance(slots + max(waiting, spare), rate)
+            size = runner.items_in_a_call  # a part of a batch would leave before its rest is let in
+            return _Allowance(runner.items_to_fill(slots) + max(waiting, spare) // size * size, rate)
         # `cost.fixed` is the seconds that even the smallest turn takes, and `limit` is the most items of one turn.
         if runner.cost.fixed > TURN_SECONDS:  # it must get whole batches, however long they take
             batches = max(1, int(min(rate * self._loop_seconds, ramp)) // runner.limit)

@@ -183,6 +183,7 @@ class Turns(Protocol):
     halted: bool  # whether the run has failed or was stopped
     has_kept: bool  # whether the run has failed, and its items wait for a resume
     is_whole: bool  # whether no failure has left a node in the middle of its work
+    final_snapshots: dict[str, NodeSnapshot]  # by node: its snapshot when it ended
     needs_final_snapshots: bool  # whether nodes take a snapshot when they end
     awaited: Barrier  # the newest barrier that does not end the run
     suspension: Barrier | None  # the last barrier of a suspend, once it is sent

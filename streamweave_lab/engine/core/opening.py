@@ -24,6 +24,7 @@ from streamweave_lab.engine.core.event_time.set_time import SetTimeRunner
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Turns
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.runners.calls.runner import CallRunner
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.paced_source import PacedAsyncRunner
@@ -36,6 +37,7 @@ from streamweave_lab.engine.core.runners.waiting_node import AsyncRetryRunner, W
 from streamweave_lab.engine.core.snapshots.capture import Restorable, capture, restore
 from streamweave_lab.engine.core.snapshots.initials import initials_of
 from streamweave_lab.engine.core.snapshots.unread import UNREAD
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
 from streamweave_lab.graph.source import AsyncSource, Source, TimeOrigin
@@ -93,6 +95,8 @@ def runner_class(core: Turns, node: Node) -> type[NodeRunner]:
         return WorkersRunner
     if isinstance(node, FlatMap) and node._streams:
         return StreamingRunner
+    if node.awaits and facts_of(node).makes_calls:
+        return CallRunner
     if isinstance(node, WaitingStep):
         return AsyncRetryRunner if node.awaits else WaitingRunner
     if node.choosy:  # it decides from which inputs it takes items

@@ -49,7 +49,8 @@ class _Counts(NamedTuple):
     read: int
     """Items of the sources that know their backlog."""
     backlog: int | None
-    others_worked: list[float]
+    others: list[tuple[float, int]]
+    """The seconds of work and the finished items of each."""
 
 
 class SlotWatch:
@@ -138,7 +139,7 @@ class SlotWatch:
         shortest = _WAVES_SECONDS if self._is_fed_in_waves else _SHORTEST_LEG_SECONDS
         leg_seconds = min(max(shortest, (leg.at - began.at) / 2), _LONGEST_LEG_SECONDS)
         fewest_calls = 1 if self._is_fed_in_waves else max(_FEWEST_CALLS, _ROUNDS * self._slots)  # shards add up
-        has_calls = self._runner.done - leg.calls >= fewest_calls
+        has_calls = self._runner.done - leg.calls >= fewest_calls * self._runner.items_in_a_call
         if has_calls and self._last_full_at - leg.at >= leg_seconds:
             self._leg = self._count()
             self.figures = self._figures_of(began, leg, self._leg)
@@ -175,9 +176,9 @@ class SlotWatch:
 
     def _next_limit(self, first: _Counts, last: _Counts) -> NextLimit | None:
         limits = (
-            NextLimit(other.node.name, min(1.0, (now - then) / (last.at - first.at)))
-            for other, then, now in zip(self._others, first.others_worked, last.others_worked, strict=True)
-            if now > then and not other.finished
+            NextLimit(other.node.name, min(1.0, seconds / (last.at - first.at)))
+            for other, then, now in zip(self._others, first.others, last.others, strict=True)
+            if (seconds := _seconds_for_items(other, now[0] - then[0], now[1] - then[1])) > 0 and not other.finished
         )
         return max(limits, key=lambda each: each.load, default=None)
 
@@ -197,11 +198,11 @@ class SlotWatch:
             at=self._core.held_clock.now(),
             worked=runner.seconds_run(now),
             calls=runner.done,
-            failed=runner.errors,
+            failed=runner.failed_items,
             waited=sum(channel.seconds_blocked(now) for channel in runner.ins),
             read=sum(read for read, _ in known),
             backlog=sum(backlog for _, backlog in known) if known else None,
-            others_worked=[other.seconds_run(now) for other in self._others],
+            others=[(other.seconds_run(now), other.done) for other in self._others],
         )
 
     def _probe_loop(self) -> None:
@@ -210,6 +211,20 @@ class SlotWatch:
         for seconds in _PROBE_SECONDS:
             due = clock.now() + seconds
             self._core.host.call_at(due, partial(_note_delay, self._loop_delays, clock, due))
+
+
+def _seconds_for_items(runner: NodeRunner, seconds: float, items: int) -> float:
+    """Return the part of a node's `seconds` of work that would grow with its `items`.
+
+    With more items a node on the loop gets larger batches, so the fixed cost of its turns is no limit. Without code of
+    the user's, that cost is nearly all that it has beside slow calls.
+    """
+    if runner.slot_count:
+        return seconds
+    if not runner.facts.functions:
+        return 0.0
+    per_item = runner.cost._per_item
+    return seconds if per_item is None else min(seconds, per_item * items)
 
 
 def _note_delay(delays: list[float], clock: Clock, due: float) -> None:

@@ -26,6 +26,7 @@ from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.engine.core.failures.clean_ups import TASK_OF
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
+from streamweave_lab.engine.core.runners.calls.runner import CallRunner
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.pool import WorkerQueue
@@ -264,6 +265,8 @@ def _threads_of(runner: NodeRunner) -> list[OwnThread | WorkerQueue]:
     """Return the threads in which the run calls the node's code."""
     if isinstance(runner, WorkersRunner):
         return [*runner.queues]
+    if isinstance(runner, CallRunner):
+        return [*runner.caller.threads]
     if isinstance(runner, DestinationRunner) and runner.driver is not None:
         return [runner.driver._thread]
     node = runner.node

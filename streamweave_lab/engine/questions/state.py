@@ -133,7 +133,7 @@ async def _run_in_slices(work: Generator[None, None, T]) -> T:
 
 def _overview_text(contents: NodeContents) -> str:
     if contents.key_count is None:
-        return f"{contents.node} keeps nothing by key. It has set these attributes."
+        return f"{contents.node} keeps nothing by key. It holds these values."
     if not contents.key_count:
         return f"{contents.node} holds no keys now."
     count = how_many(contents.key_count, "key")

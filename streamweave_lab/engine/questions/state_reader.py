@@ -17,14 +17,15 @@ from numbers import Number
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.core.runners.calls.runner import CallRunner
 from streamweave_lab.engine.questions.settings import setting_text
 from streamweave_lab.graph.items.redaction import is_secret_name
-from streamweave_lab.operators.contents.facts import Due, Held, Shown
+from streamweave_lab.operators.contents.facts import Due, Held, Items, Shown
 from streamweave_lab.operators.contents.key_texts import key_text, meanings_of
 from streamweave_lab.operators.contents.state_views import NamedView, WithStateViews, state_views_of
 from streamweave_lab.operators.contents.survey import Census, Found, look_up, search
 from streamweave_lab.operators.values.tabular import Tabular
-from streamweave_lab.showing import cut_to, instant, show_briefly
+from streamweave_lab.showing import cut_to, how_many, instant, show_briefly
 from streamweave_lab.status.node_contents import KeyContents, KeyValue, NodeContents
 
 if TYPE_CHECKING:
@@ -57,6 +58,7 @@ class StateReader:
         """Passes keys and values through the graph's `redact`. It returns the same object if that may be shown."""
         self._attributes = runner.own_state.attributes()
         """The attributes that the user's own class has set on the running node, by name."""
+        self._items_by_stage = runner.items_by_stage() if isinstance(runner, CallRunner) else {}
         self._keyed_node = runner.node if isinstance(runner.node, WithStateViews) else None
         own_dicts = {
             attribute: value
@@ -74,6 +76,7 @@ class StateReader:
     def overview(self) -> Generator[None, None, NodeContents]:
         """Return the number and size of the node's keys, the largest of them, and its other attributes."""
         attributes = tuple((name, self._attribute_text(name, value)) for name, value in self._attributes.items())
+        attributes += tuple((stage, self._items_text(items)) for stage, items in self._items_by_stage.items())
         if not self._has_keys:
             summary = "" if attributes else self._summary_without_state()
             return replace(self._empty_answer, attributes=attributes, summary=summary)
@@ -172,6 +175,14 @@ class StateReader:
             has_only_numbers = all(isinstance(entry, Number) for entry in held.value.values())
             name = key if isinstance(key, str) and not has_only_numbers else ""
             return KeyValue(self._cautious_text(name, held.value))
+        return self._held_value(held)
+
+    def _items_text(self, items: list[Any]) -> str:
+        return (
+            f"{how_many(len(items), 'item')}: {self._held_value(Held(Items('in', items))).value}" if items else "none"
+        )
+
+    def _held_value(self, held: Held) -> KeyValue:
         value = self._redaction.value(held.value)
         is_unredacted = value is held.value
         # Mask a longer text than is shown, because a secret that is cut would not be found.

@@ -124,7 +124,8 @@ def _node_uses(core: Core, recent: Reading, *, has_rates: bool) -> list[NodeUse]
         if has_rates and not runner.ended:
             load, occupied = _share_of_time(worked_seconds, recent), _share_of_time(occupied_seconds, recent)
         is_starved_source = has_rates and _awaits_known_items(runner)
-        uses.append(NodeUse(runner.node.name, runner.slot_count or None, load, occupied, is_starved_source))
+        limit = runner.limited_by(core.clock.now())
+        uses.append(NodeUse(runner.node.name, runner.slot_count or None, load, occupied, is_starved_source, limit))
     return uses
 
 

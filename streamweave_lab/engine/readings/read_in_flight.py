@@ -61,7 +61,7 @@ def seconds_each(runner: NodeRunner, recent: Reading, now: float) -> float:
 def _measured_seconds_each(runner: NodeRunner, recent: Reading, now: float) -> float:
     """Return the seconds of work for each item that a node has finished lately."""
     worked_seconds, items_done = recent.worked[runner.index], recent.done[runner.index]
-    slots = runner.slot_count or 1  # how many items it can work on at once
+    slots = runner.items_to_fill(runner.slot_count) or 1  # how many items it can work on at once
     if items_done >= 2 * slots:
         return worked_seconds / items_done
     # Few have finished, so much of the time belongs to items that are still in work. Count these too, and use the mean

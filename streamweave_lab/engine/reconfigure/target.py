@@ -135,7 +135,7 @@ class BarrierTarget:
             restarts = runner.restarts
             if run.core.restarting & runner.bit:  # a bit set of the nodes that have failed, and wait to restart
                 restarts += 1
-            nodes[runner.node.name] = Work(sum(items_by_port.values()), runner.errors, restarts)
+            nodes[runner.node.name] = Work(sum(items_by_port.values()), runner.errors, restarts, runner.failed_items)
         loop = run.monitor.status() if run.monitor is not None else LoopStatus()
         reasons = why_not_ready(run, loop, run.lifecycle.state)
         return Health(nodes, tuple(reason.without_item for reason in reasons))

@@ -1,13 +1,15 @@
 """Judge whether a run does worse after a configuration change than before it, so that the change is rolled back.
 
 A run does worse if it has a new reason not to be ready, if a node has restarted, or if a node rejects a clearly larger
-share of its items. The judgement compares readings of the nodes' counters, each of which is a `Health`.
+share of its items or must try them again. The judgement compares readings of the nodes' counters, each of which is a
+`Health`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import astuple, dataclass, field
+from operator import sub
 
 FEWEST_ERRORS = 3
 """Fewer new errors of a node than this do not count as worse."""
@@ -25,6 +27,8 @@ class Work:
     items: int = 0
     errors: int = 0
     restarts: int = 0
+    failed_attempts: int = 0
+    """An attempt for a batch counts for each of its items."""
 
 
 @dataclass(frozen=True)
@@ -65,18 +69,23 @@ def regressions(usual: Health, at_change: Health, now: Health) -> tuple[str, ...
     sentences = [f"it is not ready: {reason}" for reason in now.reasons if reason not in usual.reasons]
     for name, total in now.nodes.items():
         recent = _work_between(at_change.nodes.get(name, Work()), total)
-        share = _rejected_share(recent)
-        usual_share = _rejected_share(usual.nodes.get(name, Work()))
-        if recent.errors >= FEWEST_ERRORS and share > 2 * usual_share + MARGIN:
-            sentences.append(f"{name} refuses {share:.0%} of its items, up from {usual_share:.1%}")
+        before = usual.nodes.get(name, Work())
+        if rise := _rise(before.errors, before.items, recent.errors, recent.items):
+            sentences.append(f"{name} refuses {rise}")
+        elif rise := _rise(before.failed_attempts, before.items, recent.failed_attempts, recent.items):
+            sentences.append(f"{name} has failed attempts for {rise}")
         if recent.restarts > 0:
             sentences.append(f"{name} has failed and begins again")
     return tuple(sentences)
 
 
 def _work_between(earlier: Work, later: Work) -> Work:
-    return Work(later.items - earlier.items, later.errors - earlier.errors, later.restarts - earlier.restarts)
+    return Work(*map(sub, astuple(later), astuple(earlier)))
 
 
-def _rejected_share(work: Work) -> float:
-    return work.errors / max(work.items, work.errors, 1)
+def _rise(usual_failures: int, usual_items: int, failures: int, items: int) -> str:
+    """Return the share of failures in words if it is clearly higher than usual, and else ""."""
+    share = failures / max(items, failures, 1)
+    usual_share = usual_failures / max(usual_items, usual_failures, 1)
+    is_worse = failures >= FEWEST_ERRORS and share > 2 * usual_share + MARGIN
+    return f"{share:.0%} of its items, up from {usual_share:.1%}" if is_worse else ""

@@ -45,6 +45,8 @@ def run_here(
     with interruptible(), _running_loop_set_aside():
         runner = asyncio.Runner(loop_factory=VirtualLoop if is_virtual else _real_loop)
         loop = runner.get_loop()
+        if isinstance(loop, VirtualLoop):
+            loop.serves_program = True
         scheduler = _CallersContextScheduler(loop)
         install_scheduler(scheduler)  # this keeps only a weak reference, so the variable keeps the scheduler alive
         task = loop.create_task(main())

@@ -28,10 +28,14 @@ class VirtualLoop(asyncio.SelectorEventLoop):
     While a task waits for a socket, a thread or a process, the clock moves as fast as the real one.
     """
 
+    serves_program = False
+    """Whether its graph may call real services. Otherwise it belongs to a test, and `really_wait` does nothing."""
+
     def __init__(self, clock: VirtualClock | None = None) -> None:
         self.clock = clock or VirtualClock()
         self._real_waits = RealWaits(self)
-        super().__init__(_JumpingSelector(self.clock, self._real_waits))
+        self._jumping = _JumpingSelector(self.clock, self._real_waits)
+        super().__init__(self._jumping)
 
     def time(self) -> float:
         """Return the virtual time in seconds."""
@@ -42,6 +46,13 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         return self._real_waits.future_for(sys._getframe(1))
 
 
+def really_wait(seconds: float) -> None:
+    """Have the next seconds really pass, also in `run_to_end()`, because a server counts them by its own clock."""
+    loop = asyncio._get_running_loop()
+    if isinstance(loop, VirtualLoop) and loop.serves_program:
+        loop._jumping.follow_real_clock(seconds)
+
+
 class _JumpingSelector(selectors.DefaultSelector):
     """Moves the clock when the loop would sleep."""
 
@@ -49,9 +60,24 @@ class _JumpingSelector(selectors.DefaultSelector):
         super().__init__()
         self._clock = clock
         self._real_waits = real_waits
+        self._real_until = -inf
+        self._ahead = 0.0
+        """Until the virtual time `_real_until`, the clock stays so many seconds ahead of the real one."""
+
+    def follow_real_clock(self, seconds: float) -> None:
+        """Move the clock as fast as the real one for the next `seconds`."""
+        now = self._clock.now()
+        if now >= self._real_until:
+            self._ahead = now - SYSTEM_CLOCK.now()
+        self._real_until = max(self._real_until, now + seconds)
 
     def select(self, timeout: float | None = None) -> Any:
         """Return the files that are ready. The loop passes the seconds until its next timer, or None without one."""
+        if (now := self._clock.now()) < self._real_until:
+            until = self._real_until if timeout is None else min(self._real_until, now + timeout)
+            ready = self._wait(until - self._ahead) or super().select(0)
+            self._clock.move_to(SYSTEM_CLOCK.now() + self._ahead)
+            return ready
         if timeout is None:
             return self._wait(inf)
         if timeout <= 0:

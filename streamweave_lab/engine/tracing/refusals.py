@@ -51,10 +51,10 @@ def _why_not(node: Node) -> str:
             return f"{node!r} is live or can be read only once; {way_out}"
         if not getattr(getattr(node, "_files", None), "is_local", True):  # its thread would race with virtual time
             return f"{node!r} reads a URL; read a local copy, or {way_out}"
-    elif node.awaits and not is_sink(node):
+    elif node.awaits and not is_sink(node) and not facts_of(node).makes_calls:
         return (
             f"{node!r} is async, so it may change something outside; for the trace, draw a plain function in its "
-            f"place, as in sw.Map({node.name!r}, lambda item: item)"
+            f"place, as in sw.Map({node.name!r}, lambda item: item), or use sw.Call, which a trace really calls"
         )
     return ""
 

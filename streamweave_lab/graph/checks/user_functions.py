@@ -54,7 +54,7 @@ def wrong_kind_error(owner: object, argument: str, f: Any, kind: Kind) -> GraphE
     is_main_function = argument == "f"  # as in Map(name, f), and unlike key= or time=
     if kind == "coroutine":
         where = "" if is_main_function else ", drawn before this node, and take the result from its items"
-        problem = f"cannot await {name!r}, a coroutine function; use MapAsync for it{where}"
+        problem = f"cannot await {name!r}, a coroutine function; use Call or MapAsync for it{where}"
     elif kind == "async generator":
         problem = (
             f"cannot iterate {name!r}, an async generator function; collect its items in an async function that "

@@ -19,6 +19,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.checks.familiar_names import hint_for
 from streamweave_lab.graph.fields.on_rows import Function, condition_of, function_of
 from streamweave_lab.graph.values.casting import TYPES
 from streamweave_lab.graph.values.comparing import member_of
@@ -247,7 +248,7 @@ class Expression:
 
         def __getattr__(self, name: str) -> NoReturn:
             hint = _HINT_BY_FOREIGN_METHOD.get(
-                name, f"it has only {', '.join(_METHODS)}; for anything else, write a function"
+                name, hint_for(name) or f"it has only {', '.join(_METHODS)}; for anything else, write a function"
             )
             raise AttributeError(f"an expression has no {name!r}; {hint}", name=name)
 

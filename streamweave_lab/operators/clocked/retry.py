@@ -15,28 +15,23 @@ it raises NotAwaitedError for a coroutine), and `_alarm`, which has `woken` call
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Coroutine
 from itertools import islice
 from types import CoroutineType
 from typing import Any
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import Duration, seconds_above_zero
-from streamweave_lab.errors import GraphError, NotAwaitedError
+from streamweave_lab.durations import Duration
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.port import I_contra, O_co
+from streamweave_lab.operators.calls.attempts import Attempting
 from streamweave_lab.operators.clocked.delay import PostponingStep
-from streamweave_lab.operators.combining.holding import check_at_least_one
-from streamweave_lab.operators.function_base import FunctionNode, is_async
-
-_REPORT_EVERY = 60.0
-"""The least seconds between two `node.retrying` events of a node."""
+from streamweave_lab.operators.function_base import is_async
 
 
-class Retry(PostponingStep[I_contra, O_co], FunctionNode):
+class Retry(PostponingStep[I_contra, O_co], Attempting):
     """Sends `f(item)` for every item, with the item's event time, and tries again later if `f` raises.
 
         sw.Retry("numbers", int, attempts=5, delay=0.5, errors=OSError)  # "1", "2" → 1, 2
@@ -50,12 +45,12 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
 
     Other items pass those that wait, so the order may change. Waiting items hold the frontier back, and checkpoints
     save them. The end of the input and a drain wait for their attempts. Once `hold` items wait, the sender waits, as
-    for a `Delay`. The event `node.retrying` reports retries, at most once a minute.
+    for a `Delay`. The event `node.retrying` reports retries, at most once a minute. A `Call` keeps the order,
+    and also has threads, a rate and Retry-After.
 
     Raises: GraphError if a number is out of range, or `errors` is not an exception class or a tuple of them.
     """
 
-    one_value = True  # `f` gives one result, so generator functions are refused
     ordered = False
     spread = "anywhere"  # on workers, any shard may take any item
 
@@ -77,20 +72,8 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
         super().__init__(name, hold, timeout=timeout)
         self.awaits = is_async(f)
         self._set_function(f, config)
-        check_at_least_one(self, "attempts", attempts)
-        delay = seconds_above_zero(self, "delay", delay)
-        self._longest = max(60.0, delay) if max_delay is None else seconds_above_zero(self, "max_delay", max_delay)
-        if not isinstance(backoff, int | float) or not 1 <= backoff < math.inf:
-            raise GraphError(f"{self!r}: backoff must be a finite number of at least 1, not {backoff!r}")
-        error_types = errors if isinstance(errors, tuple) else (errors,)
-        are_exceptions = all(isinstance(kind, type) and issubclass(kind, Exception) for kind in error_types)
-        if not error_types or not are_exceptions:
-            raise GraphError(f"{self!r}: errors must be an exception class or a tuple of them, not {errors!r}")
+        self._set_attempts(attempts, delay, backoff, max_delay, errors)
         self._set_concurrency(concurrency)
-        self._attempts = attempts
-        self._delay = delay
-        self._backoff = float(backoff)
-        self._errors = error_types
 
     def __streamweave_facts__(self) -> Facts:
         return Facts(
@@ -101,14 +84,12 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
             waits_for="clock",
             postpones=True,
             sends_held=True,
+            counters={"failed_attempts": lambda: self._failed_attempts},
         )
 
     def opened(self) -> None:
         """Start without items."""
         super().opened()
-        self._tell_at = -math.inf
-        """The time of day from which the next retry is reported."""
-        self._retries = 0
         self._in_flight: dict[object, int] = {}
         """For each retry that is being awaited, by the engine's handle: how often its item was tried before."""
 
@@ -157,19 +138,8 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
 
     def _try_later(self, item: Any, time: float | None, attempts_made: int, error: BaseException) -> bool:
         """Keep a failed item if it gets another attempt, and return whether it does."""
-        is_retryable = isinstance(error, self._errors) and not isinstance(error, NotAwaitedError)
-        if attempts_made >= self._attempts or not is_retryable:
+        if (wait := self._wait_after(error, attempts_made)) is None:
             return False
-        try:
-            wait = min(self._delay * self._backoff ** (attempts_made - 1), self._longest)
-        except OverflowError:
-            wait = self._longest
-        now = self._alarm.now()
-        self._postpone(now + wait, item, time, attempts_made)
+        self._postpone(self._alarm.now() + wait, item, time, attempts_made)
         self._set_alarm()
-        self._retries += 1
-        if now >= self._tell_at:
-            self._tell_at = now + _REPORT_EVERY
-            message = f"{self.name} tries an item again after {type(error).__name__}; retries so far: {self._retries:,}"
-            self.tell("node.retrying", message, "warning")
         return True

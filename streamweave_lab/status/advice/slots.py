@@ -18,11 +18,10 @@ from streamweave_lab.status.diagnosis.causes import trouble_of
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.full_slots import FullSlots
 
-_FACTORS = {2: "twice", 4: "four times", 8: "eight times", 16: "16 times"}
-_USUAL_FACTOR = 4
+_FACTORS = {2: "twice", 4: "four times"}
+"""A larger step could overload the other side before its effect is measured."""
 _HEADROOM = 1.5
-"""The new slots are to manage so many times the items that arrive, so that the backlog shrinks. If it is not known
-how many arrive, they are to manage so many times what the next limit does."""
+"""The new slots are to manage so many times the items that arrive, so that the backlog shrinks."""
 _MOST_SLOTS = 2048
 """No more are offered. Beyond this, sockets and the event loop are the usual limits."""
 
@@ -135,7 +134,7 @@ def _has_large_backlog(full: FullSlots) -> bool:
 
 
 def _more_calls_can_help(status: Status, node: NodeStatus, full: FullSlots) -> bool:
-    if trouble_of(node) is not None or full.lately.failed >= _FAILING:
+    if trouble_of(node) is not None or node.limited_by or full.lately.failed >= _FAILING:
         return False
     return not _is_loop_the_limit(status, full) and not _has_been_tried(full)
 
@@ -195,18 +194,9 @@ def _offer(status: Status, node: NodeStatus, full: FullSlots) -> Iterator[Advice
 
 
 def _factor(full: FullSlots) -> int:
-    """Return by how much to multiply the slots: by what arrives, or else to reach the next limit, or else by four."""
-    if (demand := _known_demand(full)) is not None:
-        return _factor_for(demand)
-    if full.next_limit is not None and full.next_limit.load * max(_FACTORS) >= 1:
-        # A near limit may be none: a sink with a fixed cost for each write takes more items at the same load.
-        return max(_USUAL_FACTOR, _factor_for(1 / full.next_limit.load))
-    return _USUAL_FACTOR
-
-
-def _factor_for(times: float) -> int:
-    """Return the factor with which the node manages so many times its items, with room to spare."""
-    return next((each for each in _FACTORS if each >= _HEADROOM * times), max(_FACTORS))
+    """Return by how much to multiply the slots: by what arrives if that is known, and at most by four."""
+    needed = _HEADROOM * (_known_demand(full) or inf)
+    return next((each for each in _FACTORS if each >= needed), max(_FACTORS))
 
 
 def _known_demand(full: FullSlots) -> float | None:
@@ -226,7 +216,8 @@ class Throughput:
         self._calls_before = node.full_slots.lately.count if node.full_slots else 0
         present = before.tunable.get(self._name, {}).get("concurrency")
         self._factor = advice.tuning[self._name]["concurrency"] / (present or 1)
-        self._call_seconds = _call_seconds(node)
+        self._batch = int(before.tunable.get(self._name, {}).get("batch") or 1)
+        self._call_seconds = _call_seconds(node) * self._batch
         self.before = _rate_of(node)
         self._least_seconds = _WAVES_SECONDS if node.full_slots and node.full_slots.is_fed_in_waves else 3.0
         self._was_falling_behind = (_demand(node) or 0.0) >= _KEEPING_UP
@@ -285,6 +276,11 @@ class Throughput:
         seconds, calls = self._span(first, last)
         failed = node.errors - first.node(name).errors
         after = max(0, calls - failed) / seconds
+        if node.failed_attempts is not None:  # an item that came through may have been refused at first
+            results = max(0, node.items_out["out"] - first.node(name).items_out["out"])
+            after = results / seconds
+            failed = node.failed_attempts - (first.node(name).failed_attempts or 0)
+            calls = results // self._batch + failed
         if self.before is None:
             return Finding(
                 "unknown", f"{name} finishes {self.text_of(after)} items a second, and was idle before", after
@@ -298,20 +294,22 @@ class Throughput:
         gain = after / self.before
         other = None if last.bottleneck_node == name else last.bottleneck_node or last.bottleneck_edge
         has_room = (node.load or 0.0) < _FULL
-        calls_are_slower = gain < _GAIN and _call_seconds(node) >= 2 * self._call_seconds
+        calls_are_slower = gain < _GAIN and _call_seconds(node) * self._batch >= 2 * self._call_seconds
         if has_room and not (last.bottleneck_node or other) and not calls_are_slower:
             return Finding("cured", f"{figures}; it keeps up now", after)
         # If only the rate speaks for the change, it must be clearly higher. Few calls give a rough one.
         least_gain = _GAIN if other else _least_gain(self._calls_before, calls, self._factor)
         if gain < least_gain:
             why = f"{other} is just as slow" if other else "each call takes longer, so the limit is not in its slots"
-            return Finding("worse" if gain < 1 / least_gain else "did not help", f"{figures}; {why}", after)
+            return Finding(
+                "worse" if gain < 1 / least_gain else "did not help", f"{figures}; {node.limited_by or why}", after
+            )
         if self._was_falling_behind and (demand := _demand(node)) is not None and demand < _KEEPING_UP:
             return Finding("cured", f"{figures}; it catches up now", after)
         if other is not None:
             return Finding("moved", f"{figures}; now {other} is the bottleneck", after)
         still = "it is still the bottleneck" if has_room else "its slots are still all in use"
-        return Finding("better", f"{figures}; {still}", after)
+        return Finding("better", f"{figures}; {node.limited_by or still}", after)
 
 
 def _call_seconds(node: NodeStatus) -> float:

@@ -99,7 +99,12 @@ def diagnosis_of(
     slow_sources = {each.bottleneck_node for each in shards if each.bottleneck_edge is None}
     node_uses = [
         NodeUse(
-            node.name, node.slots, node.load or 0.0, node.occupied or 0.0, is_starved_source=node.name in slow_sources
+            node.name,
+            node.slots,
+            node.load or 0.0,
+            node.occupied or 0.0,
+            is_starved_source=node.name in slow_sources,
+            limited_by=node.limited_by,
         )
         for node in nodes
     ]

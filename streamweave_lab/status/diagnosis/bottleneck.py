@@ -38,6 +38,7 @@ class NodeUse(NamedTuple):
     """The share of the time in which it was not idle."""
     is_starved_source: bool = False
     """Whether it is an async source that knows of more items, and is still waiting for them."""
+    limited_by: str | None = None
 
 
 class EdgeUse(NamedTuple):
@@ -146,7 +147,9 @@ def _describe(node: NodeUse, edges: Sequence[EdgeUse], *, is_working: bool = Tru
     """Return `node` as the bottleneck, with its most congested input edge and a sentence that says why."""
     input_edges = (edge for edge in edges if edge.receiver == node.name)
     edge = max(input_edges, key=lambda edge: edge.waited + edge.queued / edge.capacity, default=None)
-    if edge is not None and edge.queued >= edge.capacity:
+    if node.limited_by is not None:
+        why = node.limited_by
+    elif edge is not None and edge.queued >= edge.capacity:
         why = (
             f"{edge.sender} waits for room on {edge.name} ({edge.queued:,} of {how_many(edge.capacity, 'item')} queued)"
         )

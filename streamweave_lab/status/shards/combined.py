@@ -294,6 +294,7 @@ def _combine_node(
         backlog_seconds=longest_wait(splits.lags) if splits else None,
         server=_combine_servers(parts),
         delivery=delivery,
+        limited_by=next((each.limited_by for each in parts if each.limited_by), None),
         full_slots=longest_of(each.full_slots for each in parts),
         still_seconds=_max_known(each.still_seconds for each in holding),
         stands_for=_max_known(each.stands_for for each in parts),

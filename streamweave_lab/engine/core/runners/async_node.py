@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from functools import cached_property, partial
 from itertools import groupby, takewhile
 from math import inf
@@ -133,12 +133,11 @@ class AsyncRunner(NodeRunner):
 
     def assess(self) -> Activity:
         """Return BUSY while something is in flight, BLOCKED while results wait for room."""
-        has_calls = bool(self.in_flight or self.todo)
-        if has_calls and not self.finished and not self.has_input():
+        if self.unfinished and not self.finished and not self.has_input():
             activity = BUSY if self.has_room() else BLOCKED
         else:
             activity = super().assess()
-        in_use = self.slots_used if activity is BUSY else 0
+        in_use = self._slots_occupied if activity is BUSY else 0
         if in_use != self._in_use:
             self.account_work(self.core.clock.now())
             self._in_use = in_use
@@ -151,6 +150,16 @@ class AsyncRunner(NodeRunner):
         if used >= self.slot_count or (used and self.room() <= 0):
             return self.slot_count
         return used
+
+    @property
+    def _slots_occupied(self) -> int:
+        """How many workers count as busy in the node's load."""
+        return self.slots_used
+
+    @property
+    def most_held(self) -> int:
+        """The most items that may be in `slots`: those in calls, and as many that wait."""
+        return 2 * max(self.node.concurrency, self.most_slots)
 
     @property
     def unfinished(self) -> int:
@@ -167,7 +176,7 @@ class AsyncRunner(NodeRunner):
         if each is None or self._calls_done == len(self._finished_slots):
             return None
         # At first `each` is far too high, because it includes the time of calls that have not ended.
-        return min(each * self.slot_count, self._longest_call or inf)
+        return min(each * self.slot_count * self.items_in_a_call, self._longest_call or inf)
 
     def under_way(self, since: float) -> int:
         """Return how many items in `slots` were taken in at the time `since` or later."""
@@ -220,7 +229,7 @@ class AsyncRunner(NodeRunner):
 
     def in_progress(self) -> Iterator[tuple[Channel, Entry]]:
         """Yield the items whose results have not left, and the watermarks and barriers between them."""
-        for slot in self.slots:
+        for slot in tuple(self.slots):
             if slot.mark is not None:
                 yield slot.mark
             elif self._is_owed(slot):
@@ -259,6 +268,9 @@ class AsyncRunner(NodeRunner):
         for slot in slots:
             slot.channel = self.reading
         self.slots.extend(slots)
+        self._give_to_workers(slots)
+
+    def _give_to_workers(self, slots: list[_Slot]) -> None:
         self.todo.extend(slots)
         self._wake(len(slots))
         if self._worker_count < self.slot_count:
@@ -362,9 +374,13 @@ class AsyncRunner(NodeRunner):
             worker.add_done_callback(self._worker_ended)
             self.workers.append(worker)
 
+    def _function(self) -> Callable[[Any], Awaitable[Any]]:
+        """Return what a worker calls with the item of a slot."""
+        return self.node.work
+
     async def _work(self) -> None:
         """Be one worker: await the call for one slot after the other. A worker whose call times out ends."""
-        work, todo, calls, now = self.node.work, self.todo, self.calls, self.core.clock.now
+        work, todo, calls, now = self._function(), self.todo, self.calls, self.core.clock.now
         loop = asyncio.get_running_loop()
         worker: Any = asyncio.current_task()
         self.core.clean_ups.begin_task(self.node.name)

@@ -120,6 +120,9 @@ class RunnerBase:
     slot_count = 0
     """How many items the node works on at once between its turns; 0 if it works only in its turns."""
 
+    items_in_a_call = 1
+    """How many items share one of these slots."""
+
     works_apart = False
     """Whether the node can be busy without needing a turn, although it awaits nothing: a sink that has a thread."""
 
@@ -328,6 +331,20 @@ class RunnerBase:
     def slots_used(self) -> int:
         """How many of the `slot_count` places for concurrent work are in use."""
         return 0
+
+    @property
+    def failed_items(self) -> int:
+        """How often an item has failed, whether or not it was tried again. A batch counts as a full one."""
+        count_attempts = self.facts.counters.get("failed_attempts")
+        return (count_attempts() or 0) * self.items_in_a_call if count_attempts else self.errors
+
+    def items_to_fill(self, slots: int) -> int:
+        """Return how many items keep so many slots busy."""
+        return slots
+
+    def limited_by(self, now: float) -> str | None:
+        """Return what keeps the node from making more calls, if it is not its slots. From any thread."""
+        return None
 
     @property
     def room_needed(self) -> int | None:

@@ -1,0 +1,260 @@
+"""CallRunner: runs a Call. It adds batches, a rate and further attempts to the runner of a MapAsync.
+
+Each item keeps its place in `slots` until its result leaves, so nothing changes the order. But the workers do not get
+these slots. An item first waits in `_queued`, until `_begin_calls` puts it into an `_Attempt` for a free worker. The
+items of a failed attempt wait in `_resting`, and take up no worker meanwhile.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterable
+from heapq import heappop, heappush
+from itertools import zip_longest
+from math import ceil, inf
+from typing import Any
+
+from streamweave_lab.config.tuning import Arguments
+from streamweave_lab.durations import rate_text
+from streamweave_lab.engine.core.interfaces import Timer, Turns
+from streamweave_lab.engine.core.runners.async_node import _Slot
+from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_by
+from streamweave_lab.engine.core.runners.calls.overtaking import OvertakingRunner
+from streamweave_lab.engine.core.runners.node import _TICK
+from streamweave_lab.engine.starting.virtual_time import really_wait
+from streamweave_lab.operators.calls.call import Call
+from streamweave_lab.operators.calls.pace import Pace
+from streamweave_lab.showing import duration
+
+_MOST_AHEAD = 1000
+"""So many further items may be in the node, so that calls go on while the first item is slow or waits for a retry."""
+_READY_SECONDS = 0.25
+"""Under a rate, the items for so long are kept ready."""
+_LONG_WAIT_SECONDS = 5.0
+"""A checkpoint does not wait for an attempt that is further away."""
+
+
+class _Attempt(_Slot):
+    """One call for the items of some slots. Its `item` and its `result` are lists."""
+
+    __slots__ = ("members", "number")
+
+    def __init__(self, members: list[_Slot], number: int) -> None:
+        super().__init__([slot.item for slot in members], members[0].time)
+        self.members = members
+        self.number = number
+
+    def suspects(self) -> list[Any]:
+        return list(self.item)
+
+
+class CallRunner(OvertakingRunner):
+    """Begins a call whenever a worker is free, its items are ready, and the rate and the server allow it."""
+
+    node: Call[Any, Any]
+
+    def __init__(self, core: Turns, index: int, node: Call[Any, Any]) -> None:
+        super().__init__(core, index, node)
+        self.caller = Caller(node)
+        self._queued: deque[_Slot] = deque()
+        self._begun: dict[_Attempt, None] = {}
+        """The attempts that the workers have, the oldest first."""
+        self._resting: list[tuple[float, int, _Attempt]] = []
+        """A heap of further attempts, each after its time and a serial number."""
+        self._unfinished = 0
+        self._pace: Pace | None = None
+        self._away_until = -inf
+        """The time that a server's Retry-After has named."""
+        self._last_retry = -inf
+        self._batch_due: float | None = None
+        """When the queued items leave, although they do not fill a batch."""
+        self._timer: Timer | None = None
+        self.tuned({"rate": node.rate})
+
+    # What the engine asks
+
+    @property
+    def unfinished(self) -> int:
+        """Items that have neither a result nor their last error."""
+        return self._unfinished
+
+    @property
+    def done(self) -> int:
+        """Items that have one of these."""
+        return max(0, self.items_in["in"] - self.taken_earlier - self._unfinished)
+
+    @property
+    def slots_used(self) -> int:
+        """How many workers have a call."""
+        return min(len(self._begun), self.slot_count)
+
+    @property
+    def _slots_occupied(self) -> int:
+        # Waiting counts as work, so that admission and the time for a drain go by the speed that the node really has.
+        is_waiting = len(self._queued) > 0 and (self._pace is not None or self.core.clock.now() < self._away_until)
+        return self.slot_count if is_waiting and self._batch_due is None else self.slots_used
+
+    def items_to_fill(self, slots: int) -> int:
+        """Return how many items keep so many workers as busy as the rate allows."""
+        if self._pace is not None:
+            slots = min(slots, len(self._begun) + ceil(_READY_SECONDS / self._pace.interval))
+        return slots * self.items_in_a_call
+
+    def needs_for(self, port: str, items: float, gain: float) -> float:
+        """Return how many items the node must take to send `items`, in whole batches."""
+        size = self.items_in_a_call
+        return ceil(items / gain / size) * size if size > 1 and 0 < items < inf else items / gain
+
+    @property
+    def most_held(self) -> int:
+        """The most items that may be in `slots`."""
+        return self.bound * self.items_in_a_call + _MOST_AHEAD
+
+    def room(self) -> int:
+        """Return how many more items may be taken in. A stuck node takes more, to get at a barrier behind them."""
+        room = self.most_held - len(self.slots) + self._free_marks
+        if not self.is_stuck:
+            room = min(room, (self.bound - len(self._begun)) * self.items_in_a_call - len(self._queued))
+        return max(0, room)
+
+    def limited_by(self, now: float) -> str | None:
+        """Return what keeps the node from making more calls, if it is not its slots. From any thread."""
+        if not self._unfinished:
+            return None
+        if now < self._away_until:
+            return "it waits for its server's Retry-After"
+        if (pace := self._pace) is not None and pace.is_reached(now):
+            return f"its rate of {rate_text(pace.rate)} is the limit"
+        return "it waits to try failed calls again" if self._resting and not self._begun else None
+
+    def items_by_stage(self) -> dict[str, list[Any]]:
+        """Return the items in the node, by what they wait for."""
+        return {
+            "in a call": [item for attempt in self._begun for item in attempt.item],
+            "waiting for a call": [slot.item for slot in self._queued],
+            "waiting for another attempt": [item for *_, attempt in self._resting for item in attempt.item],
+            "done, and waiting to leave": [slot.item for slot in self.slots if slot.done and slot.mark is None],
+        }
+
+    def tuned(self, changes: Arguments) -> None:
+        """Follow the node's new arguments, from the next call on."""
+        super().tuned(changes)
+        node = self.node
+        self.items_in_a_call = node.batch or 1
+        if "rate" in changes:
+            self._pace = Pace(self.core.clock, node.rate, node._placement, self._pace) if node.rate else None
+        self._begin_calls()
+
+    def wake(self) -> None:
+        """Go on after a pause."""
+        super().wake()
+        self._begin_calls()
+
+    def cancel(self) -> None:
+        """End the workers, their threads and the timer."""
+        super().cancel()
+        self.caller.close()
+        self._cancel_timer()
+        self._unfinished = 0
+
+    # Beginning calls
+
+    def _give_to_workers(self, slots: list[_Slot]) -> None:
+        self._queued.extend(slots)
+        self._unfinished += len(slots)
+        self._begin_calls()
+
+    def _append_mark(self, slot: _Slot) -> None:
+        super()._append_mark(slot)
+        if self._waits_for_barrier:  # no further item will fill the batch
+            self._begin_calls()
+
+    def _begin_calls(self) -> None:
+        """Give the free workers the attempts that are due, and set the timer for the next one."""
+        self._cancel_timer()
+        core = self.core
+        while (self._queued or self._resting) and len(self._begun) < self.slot_count:
+            if core.paused or self.is_cancelled:
+                return
+            now = core.clock.now()
+            self.is_stuck = max(self._away_until, self._last_retry) > now + _LONG_WAIT_SECONDS
+            retry_due = self._resting[0][0] if self._resting else inf
+            due = max(min(retry_due, self._queued_due(now)), self._away_until)
+            if self._pace is not None:
+                due = max(due, self._pace.due(now))
+            if due > now + _TICK:
+                self._timer = core.host.call_at(due, self._on_timer)
+                return
+            if self._pace is not None:
+                self._pace.note_call(now)
+                really_wait(self._pace.interval + _READY_SECONDS)
+            attempt = heappop(self._resting)[2] if retry_due <= now + _TICK else self._first_attempt()
+            self._begun[attempt] = None
+            super()._give_to_workers([attempt])
+
+    def _queued_due(self, now: float) -> float:
+        """Return when the queued items are ready for a call. Their wait for more begins when a worker is free."""
+        if not self._queued:
+            return inf
+        if len(self._queued) >= self.items_in_a_call or self._waits_for_barrier:
+            self._batch_due = None
+            return now
+        if self._batch_due is None:
+            self._batch_due = now + self.node._wait
+        return self._batch_due
+
+    def _first_attempt(self) -> _Attempt:
+        self._batch_due = None
+        size = min(len(self._queued), self.items_in_a_call)
+        return _Attempt([self._queued.popleft() for _ in range(size)], 1)
+
+    def _on_timer(self) -> None:
+        self._begin_calls()
+        self.core.mark_changed(self.bit)
+
+    def _cancel_timer(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+    # The calls of the workers
+
+    def _function(self) -> Callable[[Any], Awaitable[Any]]:
+        return self.caller.attempt
+
+    def _calls_under_way(self) -> Iterable[_Attempt]:
+        return (attempt for attempt in tuple(self._begun) if attempt.worker is not None)
+
+    def _time_out(self, slot: Any) -> None:
+        if slot.worker in self.caller.blocked:  # a thread cannot be cancelled
+            self._abandon(slot)
+        else:
+            super()._time_out(slot)
+
+    def _end_call(self, attempt: Any) -> None:
+        del self._begun[attempt]
+        if attempt.error is None or not self._try_later(attempt):
+            self._unfinished -= len(attempt.members)
+            for slot, result in zip_longest(attempt.members, attempt.result or ()):
+                slot.result = result
+                slot.error = attempt.error
+                slot.done = True
+        self._begin_calls()
+        super()._end_call(attempt)
+
+    def _try_later(self, failed: Any) -> bool:
+        """Obey the Retry-After of a failed attempt. Return whether its items get another one."""
+        now = self.core.clock.now()
+        asked = wait_asked_by(failed.error)
+        if asked > _LONG_WAIT_SECONDS and now >= self._away_until:
+            message = f"{self.node.name} makes no call for {duration(asked)}, as its server's Retry-After asks"
+            self.tell("node.retrying", message, "warning")
+        self._away_until = max(self._away_until, now + asked)
+        wait = self.node._wait_after(failed.error, failed.number)
+        really_wait(max(asked, wait or 0.0))
+        if wait is None:
+            return False
+        due = now + (asked or wait)
+        self._last_retry = max(self._last_retry, due)
+        heappush(self._resting, (due, self._calls_done, _Attempt(failed.members, failed.number + 1)))
+        return True

@@ -1,0 +1,64 @@
+"""Attempting, the base class of Call and Retry: it decides whether and when a failed call is tried again."""
+
+from __future__ import annotations
+
+import math
+
+from streamweave_lab.durations import Duration, seconds_above_zero
+from streamweave_lab.errors import GraphError, NotAwaitedError
+from streamweave_lab.operators.combining.holding import check_at_least_one
+from streamweave_lab.operators.function_base import FunctionNode
+
+ErrorTypes = type[Exception] | tuple[type[Exception], ...]
+
+_REPORT_EVERY = 60.0
+"""The least seconds between two `node.retrying` events of a node."""
+
+
+class WrongResultsError(ValueError):
+    """A function has not returned one result for each item of its batch."""
+
+
+class Attempting(FunctionNode):
+    """A node that may call its function several times for an item."""
+
+    one_value = True  # `f` gives one result, so generator functions are refused
+
+    _failed_attempts = 0
+    _retries = 0
+    _tell_at = -math.inf
+    """The time from which the next retry is reported."""
+
+    def _set_attempts(
+        self, attempts: int, delay: Duration, backoff: float, max_delay: Duration | None, errors: ErrorTypes
+    ) -> None:
+        """Check and keep these arguments. Raises: GraphError."""
+        check_at_least_one(self, "attempts", attempts)
+        delay = seconds_above_zero(self, "delay", delay)
+        self._longest = max(60.0, delay) if max_delay is None else seconds_above_zero(self, "max_delay", max_delay)
+        if not isinstance(backoff, int | float) or not 1 <= backoff < math.inf:
+            raise GraphError(f"{self!r}: backoff must be a finite number of at least 1, not {backoff!r}")
+        error_types = errors if isinstance(errors, tuple) else (errors,)
+        are_exceptions = all(isinstance(kind, type) and issubclass(kind, Exception) for kind in error_types)
+        if not error_types or not are_exceptions:
+            raise GraphError(f"{self!r}: errors must be an exception class or a tuple of them, not {errors!r}")
+        self._attempts = attempts
+        self._delay = delay
+        self._backoff = float(backoff)
+        self._errors = error_types
+
+    def _wait_after(self, error: BaseException, attempts_made: int) -> float | None:
+        """Count a failed attempt. Return the seconds until the next one; None if it was the last."""
+        self._failed_attempts += 1
+        is_retryable = isinstance(error, self._errors) and not isinstance(error, NotAwaitedError | WrongResultsError)
+        if attempts_made >= self._attempts or not is_retryable:
+            return None
+        self._retries += 1
+        if (now := self.clock.now()) >= self._tell_at:
+            self._tell_at = now + _REPORT_EVERY
+            message = f"{self.name} tries an item again after {type(error).__name__}; retries so far: {self._retries:,}"
+            self.tell("node.retrying", message, "warning")
+        try:
+            return min(self._delay * self._backoff ** (attempts_made - 1), self._longest)
+        except OverflowError:
+            return self._longest
