@@ -336,8 +336,9 @@ class Graph(OwnNames):
 
         By default the run is deterministic: time is virtual, nodes take turns in a fixed order, and the results are the
         same every time. Sleeps and paced sources take no time. While a function awaits a socket, a thread or a process,
-        time passes at its real speed, so timeouts are true. With `deterministic=False` all time is real. `store`,
-        `resume`, `allow_changed`, `at_end` and `record` are as for `start`.
+        time passes at its real speed, so timeouts are true. It also does for the rate and the retries of a `Call`.
+        With `deterministic=False` all time is real. `store`, `resume`, `allow_changed`, `at_end` and `record` are as
+        for `start`.
 
         Functions are called in this thread, also in a notebook. So they can use its `sqlite3` connections, and see its
         context variables, `decimal` context and `numpy.errstate`. Async functions run on an event loop of their own,
@@ -388,11 +389,12 @@ class Graph(OwnNames):
         there and says so. Its time is virtual, and with one source its results are those of `run_to_end()` on the same
         items. Several sources take turns by event time, which is one possible order.
 
-        - `items` counts the items of all sources together, and is at most 10,000.
+        - `items` counts the items of all sources together, and is at most 10,000. A `Call` really calls its service,
+          so with the default number the trace takes no further item after 10 seconds of such calls.
         - `inputs={"rows": [...]}` gives the items of a source, as a list or a table. They get its `time` and `lag`.
         - `config` is as for `start`.
 
-        Raises: GraphError for an async step, and for a source that is live or can be read only once, unless `inputs`
+        Raises: GraphError for other async steps, and for a source that is live or is read only once, unless `inputs`
         has its items; ValueError for wrong arguments, or if the trace would have more than 300,000 steps;
         RunFailedError or ConfigError if a node cannot be opened.
         """

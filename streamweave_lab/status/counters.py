@@ -56,8 +56,8 @@ DECLARED = (
     ),
     NodeCounter(
         "failed_attempts",
-        "{things}",
-        "failed attempt",
+        "{things} failed",
+        "attempt",
         "failed_attempts",
         "Calls of a Call or Retry that failed, whether or not they were tried again.",
     ),

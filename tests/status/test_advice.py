@@ -63,11 +63,11 @@ def test_full_slots_get_an_offer_with_its_price_and_the_lines_that_keep_it() -> 
     ("times", "price"),
     [
         (2, "four times as many calls at once; next should then be the limit"),
-        (5, "eight times as many calls at once; next should then be the limit"),
+        (5, "four times as many calls at once"),
         (30, "four times as many calls at once"),
     ],
 )
-def test_a_table_gets_enough_slots_to_reach_the_next_limit_if_one_is_in_sight(times: int, price: str) -> None:
+def test_a_table_gets_four_times_the_slots_and_learns_of_a_limit_that_these_reach(times: int, price: str) -> None:
     following = sw.MapAsync("next", _call, concurrency=4 * times)
     calls = sw.Replay("rows", range(100_000)) >> sw.MapAsync("tax", _call, concurrency=4)
 
@@ -82,8 +82,9 @@ def test_a_small_buffer_sizes_the_offer_by_its_growth_until_it_was_full() -> Non
     rows = Live("rows", due, due, knows=70)
 
     @with_offer(sw.Graph("g", rows >> sw.MapAsync("tax", _call, concurrency=4) >> sw.Count("done")), seconds=10)
-    async def _(_: Any, advice: Advice) -> None:
-        assert advice.tuning == {"tax": {"concurrency": 32}}
+    async def _(run: Any, advice: Advice) -> None:
+        assert run.status().node("tax").full_slots.peak_demand == pytest.approx(5, rel=0.2)
+        assert advice.tuning == {"tax": {"concurrency": 16}}
 
 
 def test_the_lines_for_the_file_are_toml_whatever_the_node_is_called() -> None:
@@ -141,11 +142,11 @@ def test_trying_an_offer_measures_both_rates_and_gives_the_diagnosis_as_the_reas
 
 
 def test_a_paced_replay_gets_slots_for_its_pace_and_is_cured_while_it_catches_up() -> None:
-    rows = sw.Replay("rows", range(100_000), every=0.025)
+    rows = sw.Replay("rows", range(100_000), every=0.035)
 
     @with_offer(sw.Graph("g", rows >> sw.MapAsync("tax", _call, concurrency=4) >> sw.Count("done")), seconds=20)
     async def _(run: Any, advice: Advice) -> None:
-        assert advice.tuning == {"tax": {"concurrency": 32}}
+        assert advice.tuning == {"tax": {"concurrency": 16}}
         effect = await run.try_advice(advice)
         assert effect.verdict == "cured"
         assert "catches up" in effect.sentence

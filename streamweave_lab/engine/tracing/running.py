@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from math import inf
 from typing import Any, cast
 
-from streamweave_lab.clock import VirtualClock
+from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.core.channel import Channel
@@ -25,6 +25,7 @@ from streamweave_lab.engine.tracing.runners import Recorded, RecordedSource, wit
 from streamweave_lab.engine.tracing.steps import Move, Recording, Step, TraceFull
 from streamweave_lab.errors import ConfigError, RunFailedError, user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.gc_pacing import collecting_less_often
 from streamweave_lab.graph.node import Node
@@ -33,6 +34,9 @@ from streamweave_lab.showing import how_many, printable_line
 
 _MOST_JUMPS = 100_000
 """A graph whose timers go off so often without a new step, and not for a source that waits, is taken to be stuck."""
+_USUAL_ITEMS = 1000
+_CALLING_SECONDS = 10.0
+"""Real calls cost time and money, so a trace of the usual number of items takes items only for so long."""
 _TOLD_BY_ENDS = ("node.late_dropped", "node.items_dropped")
 
 
@@ -59,6 +63,8 @@ class TracedCore(Core):
         self.recording = Recording(graph.name, ItemTexts(graph.redact, secrets))
         self.causes: dict[Watermark, Move | None] = {}
         self._most_items = most_items
+        is_timed = most_items == _USUAL_ITEMS and any(facts_of(node).makes_calls for node in nodes)
+        self._full_at = SYSTEM_CLOCK.now() + _CALLING_SECONDS if is_timed else inf
         clock = VirtualClock()
         self.timers = VirtualHost(clock)
         super().__init__(graph, nodes, clock, self.timers, 1, config)
@@ -68,7 +74,7 @@ class TracedCore(Core):
     @property
     def is_full(self) -> bool:
         """Whether enough items have arrived."""
-        return len(self.recording.items) >= self._most_items
+        return len(self.recording.items) >= self._most_items or SYSTEM_CLOCK.now() > self._full_at
 
     def _create_runner(self, index: int, node: Node) -> NodeRunner:
         return with_recording(runner_class(self, node))(self, index, node)

@@ -123,7 +123,7 @@ def test_calls_go_on_while_the_first_item_waits_for_another_attempt():
     assert service.times[-1] - service.times[-2] == pytest.approx(2.01)
     assert service.most_at_once == 4
     assert run.status().node("call").failed_attempts == 2
-    assert "2 failed attempts" in str(run.status())
+    assert "2 attempts failed" in str(run.status())
 
 
 def test_an_item_leaves_by_error_after_its_last_attempt_or_at_once_for_another_error():
@@ -403,3 +403,13 @@ def test_advice_that_makes_a_service_refuse_attempts_is_judged_worse(kind):
         return effect
 
     assert run_virtual(main()).verdict == "worse"
+
+
+def test_a_trace_limits_the_time_of_real_calls_unless_it_is_given_a_number_of_items(monkeypatch):
+    monkeypatch.setattr("streamweave_lab.engine.tracing.running._CALLING_SECONDS", 0.01)
+    called = []
+    graph = job(called.append, range(10), rate="100/s")
+    assert "give items=" in str(graph.trace())
+    assert len(called) <= 2
+    graph.trace(items=10)
+    assert called[-10:] == [*range(10)]

@@ -1,7 +1,8 @@
 """The items and watermarks that were on their way to a node, as a part of its snapshot.
 
 A barrier leaves nothing behind it, so an ordinary checkpoint has none. They come from a run that has stopped at a
-failed item, and from a node that has moved to another shard. The form is stored, so it must not change.
+failed item, from a node that has moved to another shard, and from a Call whose items a barrier has overtaken. The form
+is stored, so it must not change.
 """
 
 from __future__ import annotations
