@@ -30,6 +30,8 @@ _MOST_AHEAD = 1000
 """So many further items may be in the node, so that calls go on while the first item is slow or waits for a retry."""
 _READY_SECONDS = 0.25
 """Under a rate, the items for so long are kept ready."""
+_LATELY_SECONDS = 2.0
+"""The time by which the bottleneck is judged."""
 _LONG_WAIT_SECONDS = 5.0
 """A checkpoint does not wait for an attempt that is further away."""
 
@@ -66,6 +68,8 @@ class CallRunner(OvertakingRunner):
         self._away_until = -inf
         """The time that a server's Retry-After has named."""
         self._last_retry = -inf
+        self._full_at = self._paced_until = -inf
+        """When all workers last had a call, and when a free one last waited for the rate."""
         self._batch_due: float | None = None
         """When the queued items leave, although they do not fill a batch."""
         self._timer: Timer | None = None
@@ -119,11 +123,12 @@ class CallRunner(OvertakingRunner):
 
     def limited_by(self, now: float) -> str | None:
         """Return what keeps the node from making more calls, if it is not its slots. From any thread."""
-        if not self._unfinished:
+        if self.is_cancelled:
             return None
         if now < self._away_until:
             return "it waits for its server's Retry-After"
-        if (pace := self._pace) is not None and pace.is_reached(now):
+        has_only_waited_for_rate = self._full_at < now - _LATELY_SECONDS < self._paced_until
+        if (pace := self._pace) is not None and (has_only_waited_for_rate or pace.is_reached(now)):
             return f"its rate of {rate_text(pace.rate)} is the limit"
         return "it waits to try failed calls again" if self._resting and not self._begun else None
 
@@ -180,8 +185,8 @@ class CallRunner(OvertakingRunner):
             self.is_stuck = max(self._away_until, self._last_retry) > now + _LONG_WAIT_SECONDS
             retry_due = self._resting[0][0] if self._resting else inf
             due = max(min(retry_due, self._queued_due(now)), self._away_until)
-            if self._pace is not None:
-                due = max(due, self._pace.due(now))
+            if self._pace is not None and (paced := self._pace.due(now)) > max(due, now):
+                due = self._paced_until = paced
             if due > now + _TICK:
                 self._timer = core.host.call_at(due, self._on_timer)
                 return
@@ -232,6 +237,8 @@ class CallRunner(OvertakingRunner):
             super()._time_out(slot)
 
     def _end_call(self, attempt: Any) -> None:
+        if len(self._begun) >= self.slot_count and self._pace is not None:
+            self._full_at = self.core.clock.now()
         del self._begun[attempt]
         if attempt.error is None or not self._try_later(attempt):
             self._unfinished -= len(attempt.members)
