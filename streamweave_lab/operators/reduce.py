@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from copy import deepcopy
-from typing import Any, Self, overload
+from typing import Any, Literal, Self, overload
 
 from typing_extensions import TypeVar
 
@@ -36,6 +36,7 @@ from streamweave_lab.operators.contents.so_far import so_far
 from streamweave_lab.operators.function_base import NOT_VALUES, C, Failed, FunctionNode, check_key, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.keyed.running_results import SendsRunningResults
 from streamweave_lab.operators.values.copies import PIECE, copy_state, returns_copy
 from streamweave_lab.operators.values.sent_copies import SentCopies
 from streamweave_lab.operators.values.value_shapes import SCALARS, can_change
@@ -54,7 +55,7 @@ class _NoInitialError(GraphError, TypeError):
     """A TypeError too, as for any argument that is missing."""
 
 
-class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
+class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, SendsRunningResults):
     """Keeps a value for every key, and sends each new one: `value = f(value, item)`, beginning with `initial`.
 
         sw.Reduce("total", lambda total, n: total + n, initial=0)  # 1, 2, 3 → 1, 3, 6
@@ -73,6 +74,9 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     or array is copied. With `sw.Fold(initial, f, result)` in the place of `f`, only `result(value)` is copied and sent.
     Checkpoints always have a complete copy. With `config=FlightsConfig` the node calls `f(value, item, config)` with
     the current configuration.
+
+    Each value replaces the one before it of its key, so the start warns of a later node that would add up or rank them
+    all. `final=False` says that you want every version there.
 
     `expire_after` forgets a key that has had no item for that many seconds of the run's clock.
     """
@@ -93,6 +97,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         initial: O_co,
         key: Callable[[I_contra], Hashable] | Names | None = None,
         expire_after: Duration | None = None,
+        final: Literal[False] | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -103,6 +108,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         initial: O_co,
         key: Callable[[I_contra], Hashable] | Names | None = None,
         expire_after: Duration | None = None,
+        final: Literal[False] | None = None,
         config: type[C],
     ) -> None: ...
     @overload
@@ -113,6 +119,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         *,
         key: Callable[[T], Hashable] | Names | None = None,
         expire_after: Duration | None = None,
+        final: Literal[False] | None = None,
     ) -> None: ...
     def __init__(
         self,
@@ -122,11 +129,13 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         initial: Any = _NOT_GIVEN,
         key: Callable[[Any], Hashable] | Names | None = None,
         expire_after: Duration | None = None,
+        final: Literal[False] | None = None,
         config: type[Config] | None = None,
     ) -> None:
         super().__init__(name)
         self._key = picker(self, "key", key)
         self._set_key_expiry(expire_after)
+        self._set_final(final)
         if isinstance(f, Fold | Mapping) and not callable(f):
             if initial is not _NOT_GIVEN or config is not None:
                 raise GraphError(f"{self!r}: initial= and config= are for a function; leave them out with folds")
@@ -149,12 +158,16 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
             sends="values" if self._fold and not may_keep_items(self._fold) else "unknown",
             columns=self._row_layout.names if self._row_layout else None,
             multiplies=False,
+            aggregates=self._fold or self._f,
             lineage="running",
             by_arrival=goes_by_arrival(self._fold),
             order_remedy=order_remedy(self._fold),
             changes_in_place=self._fold.changes_in_place if self._fold else can_change(self._initial),
             initials=lambda: {"initial=": self._fold or self._initial},
         )
+
+    def _key_columns(self) -> Sequence[str]:
+        return self._row_layout.keys if self._row_layout else ()
 
     def _bind(self, config: Any) -> Callable[..., Any]:
         """Return the user's function with `config` as its last argument."""

@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from itertools import islice
 from operator import itemgetter
-from typing import Any, Generic, NamedTuple, overload
+from typing import Any, Generic, Literal, NamedTuple, overload
 
 from typing_extensions import TypeVar
 
@@ -28,6 +28,7 @@ from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.keyed.running_results import SendsRunningResults
 from streamweave_lab.operators.keyed.standings import Standings
 from streamweave_lab.operators.keyed.table import KeyedTable, Table
 from streamweave_lab.operators.reduce import no_key
@@ -45,7 +46,7 @@ class Ranking(NamedTuple, Generic[K, T]):
     items: tuple[T, ...]
 
 
-class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[I_contra, K]):
+class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, SendsRunningResults, Tabular, Generic[I_contra, K]):
     """Keeps the `k` items with the greatest `by(item)` for each key, and sends each new `Ranking(key, items)`.
 
         sw.TopK("longest", 3, lambda flight: flight.distance, key=lambda flight: flight.carrier)
@@ -61,6 +62,9 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
     With `unique`, a name, a list of names or a function, an item replaces the one that arrived before it with the same
     value and key. So a player has one place, can fall back, and leaves the ranking if the named `by` is missing. Each
     change of the best sends a Ranking. The node then keeps the newest item of every player, and not only `k` items.
+
+    Each Ranking replaces the one before it of its key, so the start warns of a later node that would add up or rank
+    them all. `final=False` says that you want every version there.
 
     `expire_after` forgets a key, with all its items, that has had no item for that many seconds of the run's clock.
 
@@ -79,6 +83,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
         key: Callable[[I_contra], K] | Names,
         unique: Callable[[I_contra], Hashable] | Names | None = None,
         expire_after: Duration | None = None,
+        final: Literal[False] | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -90,6 +95,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
         key: None = None,
         unique: Callable[[I_contra], Hashable] | Names | None = None,
         expire_after: Duration | None = None,
+        final: Literal[False] | None = None,
     ) -> None: ...
     def __init__(
         self,
@@ -100,6 +106,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
         key: Callable[[Any], Any] | Names | None = None,
         unique: Callable[[I_contra], Hashable] | Names | None = None,
         expire_after: Duration | None = None,
+        final: Literal[False] | None = None,
     ) -> None:
         super().__init__(name)
         check_at_least_one(self, "k", k)
@@ -107,6 +114,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
         key = picker(self, "key", key)
         self._unique = picker(self, "unique", unique)
         self._set_key_expiry(expire_after)
+        self._set_final(final)
         self._k = k
         self._key = key or no_key
 
@@ -117,6 +125,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
             drops="did not rank it among the best",
             lineage="kept items",
             by_arrival=self._unique is not None,
+            unique=self._unique,
             keeps="best",
             contents=lambda: getattr(self, "_best", None),  # missing until a run has called `opened`
         )

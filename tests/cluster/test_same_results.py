@@ -165,6 +165,7 @@ NODES: list[sw.Node] = [
     sw.Lookup("lookup", [{"key": "a", "name": "first"}], on="key"),
     sw.Assign("assign", inverse=1 / (sw.col("value") % 9)),
     sw.Select("select", "key", number="value"),
+    sw.TopK("top_unique", 2, value, key=key, unique=lambda row: time(row) % 4),
 ]
 
 

@@ -154,3 +154,13 @@ def test_a_resume_that_adds_or_removes_unique_is_refused(tmp_path, before, now):
 def test_unique_refuses_the_state_of_an_earlier_version():
     with pytest.raises(StateError, match="made without unique="):
         Drive(TopK("best", 3, itself, unique=itself)).node.restore({None: ((1,), (1,))})
+
+
+def test_a_trace_and_shards_give_the_same_rankings_also_empty_ones():
+    rows = games(80, 1)
+    expected = rankings_by_sorting(rows)
+    assert any(not ranking.items for ranking in expected)
+    assert leaderboard(rows).trace().results["out"] == expected
+    run = leaderboard(rows).run_to_end(shards=3)
+    assert dict(run["out"].items) == dict(expected)
+    assert set(run["best"].to_pandas()["n"]) == {row["n"] for best in dict(expected).values() for row in best}

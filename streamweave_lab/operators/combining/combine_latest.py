@@ -34,6 +34,7 @@ from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.contents.facts import Held, Item, Parts
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.operators.keyed.running_results import SendsRunningResults
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import returns_copy
 
@@ -42,7 +43,7 @@ P = TypeVar("P", default=tuple[Any, ...])
 _Key = Callable[[Any], Hashable] | Names
 
 
-class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
+class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, SendsRunningResults, Outlet[P]):
     """Sends a tuple with the latest item of each input whenever an item arrives, once every input has had one.
 
         climate = sw.CombineLatest("climate", "heat", "damp")
@@ -60,6 +61,9 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
 
     With `flat=True` it sends dicts with the fields of all these items. A key field is one column. Any other field whose
     name an earlier input has gets the name of its own input as a suffix, as in `at_damp`.
+
+    Each tuple replaces the one before it of its key, so the start warns of a later node that would add up or rank them
+    all. `final=False` says that you want every version there.
 
     An item leaves by `error` if `key` raises, or if its key is new while `hold` keys are kept.
 
@@ -79,6 +83,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         on: _Key | None = None,
         in_order: bool = False,
         expire_after: Duration | None = None,
+        final: Literal[False] | None = None,
         every: Duration = 1.0,
         hold: int = 1_000_000,
         flat: Literal[False] = False,
@@ -92,6 +97,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         on: _Key | None = None,
         in_order: bool = False,
         expire_after: Duration | None = None,
+        final: Literal[False] | None = None,
         every: Duration = 1.0,
         hold: int = 1_000_000,
         flat: Literal[True],
@@ -104,6 +110,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         on: _Key | None = None,
         in_order: bool = False,
         expire_after: Duration | None = None,
+        final: Literal[False] | None = None,
         every: Duration = 1.0,
         hold: int = 1_000_000,
         flat: bool = False,
@@ -122,6 +129,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         self._keys = {port: picker(self, "key", pick, needed=key is not None) for port, pick in self._keys.items()}
         self._advance_every(every, hold)  # checks and keeps both
         self._set_key_expiry(expire_after)
+        self._set_final(final)
         if not in_order:
             self.window_granularity = None  # it needs no watermarks at exact times
             # Warn if the user gave `every`, whose default is 1.

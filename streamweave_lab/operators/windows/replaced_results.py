@@ -4,7 +4,7 @@ With `early=` or `allowed_lateness=`, a window may send the count 3 and later th
 with the key (sensor, start) handles that; a node that adds up the counts gets 7.
 
 The check follows the edges from the Window through nodes without state, such as Map and Filter. Each path must end in a
-sink that replaces rows by a suitable key. Anything else is named in the warning, and so is a filter on the way that may
+node that replaces rows by a suitable key. Anything else is named in the warning, and so is a filter on the way that may
 pass the old version and drop the new one.
 """
 
@@ -81,6 +81,9 @@ class _ResultPaths:
         # `key` becomes the fields by which the node replaces items; None if a function hides them.
         if facts.keeps == "latest":  # without a key, it keeps a single item
             key = Read(node.key_for("in")).fields
+        elif facts.unique is not None:
+            outer, inner = Read(node.key_for("in")).fields, Read(facts.unique).fields
+            key = None if outer is None or inner is None else outer | inner
         elif not (key := frozenset(facts.replaces_by)):
             return f"{node.name} takes each version for a new item"
         if key is not None and key & self._value_fields:
