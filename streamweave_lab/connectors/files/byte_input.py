@@ -10,6 +10,7 @@ on, so that a long read does not block the event loop.
 from __future__ import annotations
 
 import os
+import zlib
 from collections.abc import Iterator
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -64,6 +65,26 @@ class Fingerprint(NamedTuple):
 
 
 NOTHING_READ = Fingerprint.from_edges(0, b"", b"")
+
+
+class Checksum(NamedTuple):
+    """The CRC-32 of the first `length` bytes of a file. It shows a change between the two ends of a Fingerprint."""
+
+    length: int = 0
+    crc: int = 0
+
+    def extended(self, chunk: bytes, end: int) -> Checksum:
+        """Return the checksum with a chunk that ends at the offset `end`; this one if the chunk is not the next."""
+        return Checksum(end, zlib.crc32(chunk, self.crc)) if self.length + len(chunk) == end else self
+
+    def fits(self, file: LocalInput) -> Steps[bool]:
+        """Return whether a file begins with these bytes. That reads them all."""
+        found = Checksum()
+        yield from file.skip_to(0)
+        while file.offset < self.length and (chunk := file.read(min(CHUNK_BYTES, self.length - file.offset))):
+            found = found.extended(chunk, file.offset)
+            yield 0
+        return found == self
 
 
 class ByteInput:

@@ -186,7 +186,7 @@ class Follower(TextReader):
                 difference = "is gone"
                 if name in entries:
                     difference = yield from matching.difference(known, entries[name])
-                raise other_file_error(self._node, self._root / name, difference)
+                raise other_file_error(self._node, self._root / name, difference or "was edited after the checkpoint")
 
     def _apply_matching(self, matching: Matching, entries: dict[str, Entry]) -> None:
         """Update the tracks from a finished matching: move those that were found, drop the lost, and add the new."""
@@ -417,6 +417,7 @@ class Follower(TextReader):
             if text.has_cut_line and chunk.lstrip(b"\0")[:1] not in b"\r\n":
                 message = f"the last line of {text.parser.path} was sent without a line end, and now it continues"
                 self._node.tell("source.line_unfinished", f"{message}; its rest comes as another line", "warning")
+            text.checksum = text.checksum.extended(chunk, file.offset)
             text.feed(text.without_hole(chunk), file)  # a hole is the zeros at the start of a truncated file
             track.head = file.head
             is_unread = False

@@ -17,7 +17,7 @@ Methods that return `Steps` are generators that yield to the event loop; `yield 
 from __future__ import annotations
 
 import sys
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 from streamweave_lab.connector_base.splits.split import Steps
@@ -35,6 +35,8 @@ from streamweave_lab.grouping import grouped
 _BEGINNING_BYTES = 16 * 1024
 """How many bytes identify a file that has not been read."""
 _WHOLE_FILE = sys.maxsize
+_SMALL_FILE_BYTES = 256 * 1024
+"""Up to this size, a file that has grown is compared in full. A larger one is taken to have been appended to."""
 
 
 class Matching:
@@ -107,6 +109,8 @@ class Matching:
             if entry is None:
                 self.unlisted.add(track)
                 entry = track.entry.with_stat(track.file.stat())
+            elif (yield from self._was_edited(track, entry)):
+                return
         elif entry is None or not (yield from self._inode_has_content(track, entry)):
             return
         self.entry_by_track[track] = entry
@@ -139,9 +143,20 @@ class Matching:
 
     def _continues_in(self, track: Track, entry: Entry) -> Steps[bool]:
         """Return whether `entry` has the content of a track, and is not just a copy of the current file."""
-        if not (yield from self._has_content(track, entry)):
+        if not (yield from self._has_content(track, entry)) or (yield from self._was_edited(track, entry)):
             return False
         return not (yield from self._is_being_copied(track, entry))
+
+    def _was_edited(self, track: Track, entry: Entry) -> Steps[bool]:
+        """Return whether the file under a track's name has other bytes than were read, though both their ends fit."""
+        before = track.entry
+        if track.text is None or track.is_rotated or entry.name != before.name or entry.stamp == before.stamp:
+            return False
+        if entry.inode == before.inode and entry.size > before.size > _SMALL_FILE_BYTES:
+            return False
+        with suppress(OSError, ValueError), closing(entry.open(self._root)) as file:  # reading it reports such errors
+            return not (yield from track.text.checksum.fits(file))
+        return False
 
     def _is_being_copied(self, track: Track, entry: Entry) -> Steps[bool]:
         """Return whether `entry` is only a copy of the current file, and so not where the track continues."""

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.connectors.files.byte_input import NOTHING_READ, Fingerprint
+from streamweave_lab.connectors.files.byte_input import NOTHING_READ, Checksum, Fingerprint
 from streamweave_lab.connectors.files.file_kinds import binary_format
 from streamweave_lab.connectors.formats.line_format import LineFormat
 from streamweave_lab.graph.on_columns import NeedsRows
@@ -93,6 +93,8 @@ class TextFile:
         """Whether a restored state has bytes after its resume point that must be parsed again."""
         self._warm_up_bytes = 0
         """How many bytes are parsed again only to restore the parser. Not 0 only for a state of version 1."""
+        self.checksum = Checksum()
+        """Of the bytes that were read. Only a Follower keeps it up to date."""
         self._fingerprint = NOTHING_READ
         self._edges: tuple[int, bytes, bytes] | None = None
         """The length and both ends of the bytes that were read, until `fingerprint` is asked for and hashes them."""
@@ -344,6 +346,7 @@ class TextFile:
             **self._resume_point,
             "taken": self._taken,
             "flushes": list(self._flushes),
+            "checksum": list(self.checksum),
             **self.fingerprint._asdict(),
         }
 
@@ -358,6 +361,7 @@ class TextFile:
         self._taken = self._items_to_skip = state["taken"]
         self._flushes = [(offset, ended) for offset, ended in state.get("flushes", ())]
         self._fingerprint = Fingerprint(state["read"], state["head"], state.get("tail"))
+        self.checksum = Checksum(*state.get("checksum", ()))
         self._must_replay = self.parsed_bytes < state["read"]  # "read" is how many bytes had been read
         lacks_header = "columns" in state and state["columns"] is None
         if lacks_header and self.parsed_bytes and not self._line:

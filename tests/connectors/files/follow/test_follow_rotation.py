@@ -1,6 +1,7 @@
 """Examples of rotations and of followed folders, with the events that they cause."""
 
 import gzip
+import os
 import subprocess
 from hashlib import sha256
 
@@ -209,3 +210,35 @@ def test_logrotate_loses_nothing(follow, log, options, down):
         reader.read()
     assert reader.items == [str(n) for n in range(1, 11)]
     assert set(reader.events) == {"source.file_rotated"}
+
+
+PRICES = "".join(f"{n},19\n" for n in range(900))
+
+
+@pytest.mark.parametrize("is_renamed", [False, True])
+@pytest.mark.parametrize("more", ["", "900,19\n"])
+@pytest.mark.parametrize("price", [19, 25])
+def test_a_new_version_is_read_again_only_if_a_line_in_its_middle_differs(follow, log, is_renamed, more, price):
+    log.write_text(PRICES)
+    os.utime(log, (1, 1))
+    reader = follow(log)
+    text = PRICES.replace("450,19", f"450,{price}") + more
+    (new := log.with_name(".new") if is_renamed else log).write_text(text)
+    new.replace(log)
+    assert reader.read(70) == (PRICES + (more if price == 19 else text)).split()
+
+
+def test_an_edit_in_the_middle_is_noticed_after_a_resume_and_at_one(follow, log):
+    log.write_text(PRICES)
+    os.utime(log, (1, 1))
+    reader = follow(log)
+    reader.suspend()
+    reader.resume()
+    log.write_text(PRICES.replace("450,19", "450,25"))
+    os.utime(log, (2, 2))
+    assert "450,25" in reader.read(70)
+    reader.suspend()
+    log.write_text(PRICES)
+    with pytest.raises(StateError, match="was edited"):  # noqa: PT012 - a long comparison goes on in the first polls
+        reader.resume()
+        reader.read()
