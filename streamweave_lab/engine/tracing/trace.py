@@ -140,11 +140,12 @@ class Trace:
 
     def __repr__(self) -> str:
         recording = self._recording
-        kinds = Counter(kind for step in recording.steps for kind in {end.kind for end in step.ends})
+        kinds = Counter[str](kind for step in recording.steps for kind in {end.kind for end in step.ends})
         counts = [how_many(len(recording.items), "item"), how_many(len(recording.results), "result")]
         if len(recording.sinks) > 1:
             counts[1] += f" ({', '.join(f'{len(items):,} at {sink}' for sink, items in self.results.items())})"
-        counts += [f"{kinds[kind]:,} {kind}" for kind in ("late", "partly late", "dropped", "refused") if kinds[kind]]
+        kinds["left out"] = kinds["dropped"]  # elsewhere "dropped" means lost, but programs compare `ends` with it
+        counts += [f"{kinds[kind]:,} {kind}" for kind in ("late", "partly late", "left out", "refused") if kinds[kind]]
         lines = [f"Trace of {recording.name}: {', '.join(counts)}."]
         late_steps = (step for step in recording.steps if any("late" in end.kind for end in step.ends))
         if late := [step.n for step in source_items_of(late_steps)]:

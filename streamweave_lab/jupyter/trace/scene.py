@@ -48,7 +48,7 @@ _LOOKS = {
     "refused": Look("refused", _RED, "square_x", "M-5-5H5V5H-5zL5 5M5-5-5 5", is_filled=False),
     "late": Look("late", _RED, "triangle", "M0-7 6 4H-6z"),
     "partly late": Look("partly late", _ORANGE, "inverted_triangle", "M0 7 6-4H-6z"),
-    "dropped": Look("dropped", GREY, "x", "M-4-4 4 4M4-4-4 4", is_filled=False),
+    "dropped": Look("left out", GREY, "x", "M-4-4 4 4M4-4-4 4", is_filled=False),
     "unused": Look("in no result", GREY, "circle", _CIRCLE, is_filled=False),
     "result": Look("result", _GREEN, "diamond", _DIAMOND),
     "cut": Look("result closed by the cut", _GREEN, "diamond", _DIAMOND, is_filled=False),

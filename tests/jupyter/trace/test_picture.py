@@ -116,7 +116,8 @@ def test_without_event_times_each_source_and_sink_has_a_lane_and_a_failure_is_sa
     trace = sw.Graph("plain", some >> sw.Map("inverse", lambda n: 1 / n) >> sw.Collect("out")).trace()
     whole = sent(trace)
     assert (whole["scale"], list(whole["lanes"])) == ("", ["numbers", "out"])
-    assert [look for look, *_ in marks(trace)] == ["item", "dropped", "refused", "result"]
+    assert [look for look, *_ in marks(trace)] == ["item", "left out", "refused", "result"]
+    assert "1 left out" in repr(trace)
     assert "ZeroDivisionError" in whole["scenes"][0]["notes"][0]
 
 
