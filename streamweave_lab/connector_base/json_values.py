@@ -19,6 +19,7 @@ from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
 from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.fields.fields import ENVELOPE_NAMES, nearest_names
 from streamweave_lab.graph.items.item_fields import MAPPINGS, fields_of
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
 from streamweave_lab.showing import show
@@ -43,9 +44,14 @@ def values_of(
         raise ValueError(f"the item has the fields {', '.join(map(str, fields))}, not {', '.join(names)}")
     try:
         values = tuple(to_plain(fields[name]) for name in names)
+        has_null_key = any(to_plain(fields[name]) is None for name in key)
     except KeyError as missing:
-        raise ValueError(f"the item has no field {missing.args[0]!r}") from None
-    if any(to_plain(fields[name]) is None for name in key):
+        name = missing.args[0]
+        hint = nearest_names(str(name), [*map(str, fields)])
+        if tuple(fields) == ENVELOPE_NAMES:
+            hint = f'it is a Message, so take the columns from its value first, as with sw.Select("row", {name!r}, …)'
+        raise ValueError(f"the item has no field {name!r}; {hint}") from None
+    if has_null_key:
         raise ValueError(f"no key column may be None: {', '.join(key)}")
     return values
 

@@ -43,6 +43,8 @@ _TO_ONES = str.maketrans("23456789", "1" * 8)
 _NOT_FINITE = re.compile(r"[-+]?(?:nan|NaN|inf|Inf|Infinity)")
 _NEGATIVE = re.compile(r"\(([\d.,][^()]*)\)|([\d.,].*)-")
 """How accountants write a negative number: (3.5) or 3.5-."""
+_UNIT = re.compile(r"^([-+(]?)[$€£¥₹]\s?(?=[-+.,\d])|(?<=\d)\s?[$€£¥₹%](?=\)?$)")
+"""The sign of a currency or of percent at either end of a number. Group 1 is what stands before it, as in -$5."""
 _CODE = re.compile(
     r"0\d+-?|\(0\d+\)|0\d\.\d\d"  # leading zeros: 01067, (030), 01.10
     r"|\+\d{7,}|\+\d+(?: \d{3}){2,}"  # telephone numbers: +4930123456, +34 600 123 456
@@ -139,6 +141,11 @@ def plain_number(text: str, decimal: str | None, *, prefer_point: bool) -> str:
     raise AmbiguousError(f"may be {' or '.join(sorted(readings))}; give decimal='.' or decimal=','")
 
 
+def without_unit(text: str) -> str:
+    """Return an amount such as "$1,200.50" or "45%" without that sign, and any other text as it is."""
+    return _UNIT.sub(r"\1", text, count=1)
+
+
 def number_shapes(texts: Iterable[str]) -> set[str]:
     """Return the texts with 1 for each digit but 0: "23.5" and "47.9" both give "11.1". That leaves few to check."""
     return set("\0".join(texts).translate(_TO_ONES).split("\0"))
@@ -147,7 +154,7 @@ def number_shapes(texts: Iterable[str]) -> set[str]:
 def decimal_marks(texts: Iterable[str]) -> set[str]:
     """Return the decimal marks that the texts prove: "3,5" adds ",". An ambiguous text such as "1,234" adds ""."""
     proven = set()
-    for shape in number_shapes(texts):
+    for shape in map(without_unit, number_shapes(texts)):
         if "." in shape or "," in shape:
             fitting = [mark for mark in ".," if _to_python_number(shape, mark)]
             if fitting:

@@ -259,6 +259,8 @@ class Column:
             and cell_values.is_code(text)
         ):
             raise ValueError("would lose characters as a number")
+        if not self.is_guessed:  # only the user can say that the unit does not matter
+            text = cell_values.without_unit(text)
         plain = cell_values.plain_number(text, decimal, prefer_point=self.spelling.prefer_point)  # as Python writes it
         if decimal is None and "," in text and "," in cell_values.decimal_marks([text]):
             self._on_comma()

@@ -14,6 +14,8 @@ operand then says where that came from.
 
 from __future__ import annotations
 
+import re
+import warnings
 from collections.abc import Callable, Iterable
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -46,6 +48,8 @@ _HINT_BY_FOREIGN_METHOD = {
     for name in names.split()
 }
 """Advice for users who try a method of pandas or Polars, by the name of that method."""
+_FORMATTED = re.compile(r"(?<![A-Za-z])(?:col|setting)\('[^']+'\)")
+"""What an f-string, `format` or `str` leaves of an expression."""
 _MAX_DIGITS = 22
 """The most digits for `round`. Up to here, a float holds a power of ten exactly."""
 MAX_DEPTH = 100
@@ -93,7 +97,18 @@ def col(name: str) -> Expression:
     """
     if not isinstance(name, str):
         raise GraphError(f'sw.col() needs the name of a field, such as "temp", not {show(name, 80)}')
+    warn_if_formatted(name)
     return Expression("field", name)
+
+
+def warn_if_formatted(value: object) -> None:
+    """Warn if a constant or a name is a text such as f"{sw.col('page')}-x", which is the same for all items."""
+    if isinstance(value, str) and (found := _FORMATTED.search(value)):
+        message = (
+            f"a text contains the words {found[0]} instead of that value, because an f-string is filled in before "
+            f'there are items; join texts as in sw.col("page").cast(str) + "-x", or write a function of the item'
+        )
+        warnings.warn_explicit(message, RuntimeWarning, "streamweave_lab", 0)
 
 
 def _binary(symbol: str, *, reflected: bool = False) -> Callable[[Expression, object], Expression]:
@@ -178,7 +193,8 @@ class Expression:
         """Return the value as int, float, Decimal, str, bool, date or datetime. An item that has none is refused.
 
         As in DuckDB, `cast(int)` rounds to the nearest whole number. Dates and times are read from ISO text, and from
-        numbers such as 20240301. Blank text becomes a missing value. Raises: GraphError for another type.
+        numbers such as 20240301. Blank text becomes a missing value. As a number, "$1,200.50" is 1200.5, "45%" is 45,
+        and a duration is its seconds. Raises: GraphError for another type.
         """
         if not any(to is each for each in TYPES):
             names = ", ".join(each.__name__ for each in TYPES)
@@ -350,5 +366,6 @@ def _as_expression(value: Any) -> Expression:
     """Wrap a constant in an Expression. A NumPy bool or number becomes Python's own."""
     if isinstance(value, Expression):
         return value
+    warn_if_formatted(value)
     is_of_numpy = type(value).__module__ == "numpy" and value.dtype.kind in "biuf" and not value.ndim
     return Expression("value", value.item() if is_of_numpy else value)

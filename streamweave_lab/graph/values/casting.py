@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
-from datetime import date, datetime, time
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from numbers import Integral
 from typing import Any
 
 from streamweave_lab.graph.values.calculating import rounded
 from streamweave_lab.graph.values.equality import disambiguate_time
-from streamweave_lab.graph.values.kinds import NUMBER, TRUTH, decimal_as_written, is_numeral, kind_of_value
+from streamweave_lab.graph.values.kinds import NUMBER, TRUTH, decimal_as_written, kind_of_value, number_in
 from streamweave_lab.graph.values.missing import is_missing
 
 TRUTH_WORDS = dict.fromkeys(("true", "t", "yes", "y", "1"), True) | dict.fromkeys(("false", "f", "no", "n", "0"), False)
 """The words for true and false, in lower case. Cells of files are read by the same words."""
 _COMPACT_TIMES = {8: "%Y%m%d", 12: "%Y%m%d%H%M", 14: "%Y%m%d%H%M%S"}
 """The format of a time that is written in digits alone, such as 20240301, by the number of digits."""
+_UNCLEAR_COMMA = re.compile(r"[^$£¥.,]*,[^$£¥.,]*")
+"""A text such as "1,200" or "1,200 €", whose comma may be a decimal mark."""
 
 
 def cast_value(value: Any, to: str) -> Any:
@@ -42,13 +45,18 @@ def _to_int(value: Any) -> int:
 
 
 def _to_float(value: Any) -> float:
-    return float(value if isinstance(value, str) else _require_number(value))
+    try:
+        return float(value if isinstance(value, str) else _require_number(value))
+    except ValueError:  # it may be an amount or a duration
+        return float(_to_decimal(value))
 
 
 def _to_decimal(value: Any) -> Decimal:
-    if isinstance(value, Decimal) or is_numeral(value):  # the text of a number
-        return Decimal(value)
-    number = _require_number(value)
+    if isinstance(value, Decimal):
+        return value
+    if (shown := number_in(value)) is not None and not _UNCLEAR_COMMA.fullmatch(value):
+        return shown
+    number = value.total_seconds() if isinstance(value, timedelta) else _require_number(value)
     return Decimal(int(number)) if isinstance(number, Integral) else decimal_as_written(float(number))
 
 

@@ -27,6 +27,7 @@ from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import each_item, item_failure, with_times
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
+from streamweave_lab.graph.values.node_warnings import CURRENT_RUN, warn_once
 from streamweave_lab.operators.clocked.earliest_time import EarliestTime
 from streamweave_lab.operators.clocked.timers import TICK, WallTime
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
@@ -79,6 +80,9 @@ class Throttle(_ClockStep[T]):
     Without `key` there is one limit for all items. The seconds are of the run's clock, not of event time. A period of
     `seconds` begins with the first item after the previous period. An item on which `key` raises leaves by `error`.
 
+    The run warns when it first drops an item; connect `excess`, such as to a `Count`, if that is meant. To make items
+    wait for a rate-limited service instead, use `sw.Call(..., rate="300/min")`.
+
     Raises: GraphError if `items` or `seconds` is out of range.
     """
 
@@ -117,6 +121,7 @@ class Throttle(_ClockStep[T]):
         """When each key's current period began, and how many items were sent since."""
         self._clean_up_at = -math.inf
         """The time of day at which to delete the keys whose period is over."""
+        self._has_had_excess = False
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Send the items that are within the limit."""
@@ -136,6 +141,18 @@ class Throttle(_ClockStep[T]):
         for output, indexes in indexes_by_port.items():
             items = [batch.items[index] for index in indexes]
             self.send(output, items, [times[index] for index in indexes] if times else None)
+        if indexes_by_port["excess"] and not self._has_had_excess:
+            self._has_had_excess = True
+            self._warn_if_excess_is_dropped()
+
+    def _warn_if_excess_is_dropped(self) -> None:
+        edges = CURRENT_RUN.run.graph.edges if CURRENT_RUN.run else ()
+        if not any((edge.source.node.name, edge.source.name) == (self.name, "excess") for edge in edges):
+            warn_once(
+                "data.excess_dropped",
+                f"a Throttle drops the items above its rate; if that is meant, connect {self.name}.excess, such as to "
+                f'a sw.Count. To make them wait instead, call your service with sw.Call(..., rate="300/min")',
+            )
 
     def _state_views(self) -> Iterable[StateView]:
         return (StateView(self._sent, _describe_period),)

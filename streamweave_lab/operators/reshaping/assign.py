@@ -14,7 +14,7 @@ from typing import Any
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.facts import Facts, Read
-from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.expressions import Expression, warn_if_formatted
 from streamweave_lab.graph.fields.fields import EnvelopeView, is_envelope
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_function
@@ -79,6 +79,7 @@ class Assign(RowStep, TakesSettings):
             )
         if library == "numpy" and value.dtype.kind in "biufU":  # a boolean, number or text
             value = value.item()
+        warn_if_formatted(value)
         return Expression("value", value)
 
     def _bind_expressions(self, bind: Bind) -> None:

@@ -20,7 +20,7 @@ from typing import IO, Any, Literal
 from streamweave_lab.connectors.files.file_kinds import wrong_format
 from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
-from streamweave_lab.connectors.files.read.records.batches import Records, identify
+from streamweave_lab.connectors.files.read.records.batches import Records, bad_record, identify
 from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.read.sheet_rows import SheetRows, texts_of
 from streamweave_lab.connectors.formats.cell_values import is_continental
@@ -155,9 +155,12 @@ class XLSX(RecordSource, GivesTexts):
                 detected = {"sheet": sheet.title}
                 if other_sheets := [each.title for each in book.worksheets if each is not sheet]:
                     detected["other sheets"] = ", ".join(other_sheets)
+                sheet_hint = ""
+                if other_sheets and self.sheet is None:
+                    sheet_hint = f"give sheet= one of {', '.join(map(repr, other_sheets))}"
                 content.estimated_records = sheet.max_row
                 with closing(_rows(sheet, place)) as rows:
-                    first_number, items = self._items(rows, place, content.added_columns, detected)
+                    first_number, items = self._items(rows, place, content.added_columns, detected, sheet_hint)
                     # The checkpoint of an earlier release may point above the data. It needs a checksum to compare.
                     if start < first_number:
                         yield Records(start + 1, [], [checksum], detected)
@@ -167,8 +170,8 @@ class XLSX(RecordSource, GivesTexts):
                         yield Records(first, batch, [checksum] * count, detected)
                         first += count
                 is_empty = first == first_number
-                if is_empty and other_sheets and self.sheet is None:
-                    raise ValueError(f"{place} has no rows; give sheet= one of {', '.join(map(repr, other_sheets))}")
+                if is_empty and sheet_hint:
+                    raise ValueError(f"{place} has no rows; {sheet_hint}")
 
     def _sheet_of(self, sheets: list[Any], name: str) -> Any:
         for number, sheet in enumerate(sheets):
@@ -178,15 +181,21 @@ class XLSX(RecordSource, GivesTexts):
         raise ValueError(f"{name} has no {wanted}; give sheet= one of {', '.join(repr(s.title) for s in sheets)}")
 
     def _items(
-        self, cells: Iterator[list[Any]], place: str, added: Mapping[str, Any], detected: dict[str, str]
+        self,
+        cells: Iterator[list[Any]],
+        place: str,
+        added: Mapping[str, Any],
+        detected: dict[str, str],
+        sheet_hint: str,
     ) -> tuple[int, Iterator[Any]]:
         """Find the table in a sheet. Return the number of its first item, and an item for each row that is not empty.
 
         That number is usually 0; see `_legacy_rows_above`.
 
         `place` names the sheet in messages, and `added` has the columns from the file's path. The rows of the header
-        and of the units are noted in `detected`.
+        and of the units are noted in `detected`. `sheet_hint` names the other sheets, if the user has chosen none.
         """
+        elsewhere = f"; if the data is on another sheet, {sheet_hint}" if sheet_hint else ""
         rows = ((number, row) for number, row in islice(enumerate(cells, 1), self.skip_rows, None) if row)
         if not (sample := _with_gaps(islice(rows, _SAMPLE_ROWS))):
             return 0, iter(())
@@ -222,10 +231,19 @@ class XLSX(RecordSource, GivesTexts):
                 first_number += 1  # earlier releases have counted it
             body.learn(data, self._header_options.totals_row, is_whole=len(nonempty_rows) < _SAMPLE_ROWS)
         except ValueError as error:
-            raise ValueError(f"{place}: {error}") from None
+            raise ValueError(f"{place}: {error}{elsewhere}") from None
         findings.note_header(found_header, texts)
         detected["header"] = f"row {numbers[found_header.start - 1]}" if found_header.present else "none"
-        return first_number, body.items(chain(data, rows))
+        items = body.items(chain(data, rows))
+        if sheet_hint and not isinstance(self.types, type):  # a class has its own names, which were checked above
+            present = {*found_header.names, *added}
+            if absent := sorted(FieldUses().with_time(self.time).by_name.keys() - present):
+                items = (
+                    bad_record(item, f"{place} has no column {absent[0]!r} for time={elsewhere}") for item in items
+                )
+            elif uses.by_name and present.isdisjoint(uses.by_name):
+                self._findings.warn("data.wrong_sheet", f"{place} has no column that the graph names{elsewhere}", "")
+        return first_number, items
 
     def _legacy_rows_above(self, nonempty_rows: list[list[str]], data_rows: int) -> int:
         """Return how many rows above the data earlier releases sent as items, because they ignored empty rows.
