@@ -131,35 +131,29 @@ def grid_of(seconds: float) -> Grid:
 
 
 class Grid:
-    """The multiples of a length in seconds, each as the nearest float: with 0.1 the third is 0.3, not 3 * 0.1.
+    """The multiples of a length in seconds, each as the nearest float: with 0.1 the third is 0.3, not 3 * 0.1."""
 
-    An offset is added to each. With a length of 1/10 and an offset of 1/20, the points are 0.05, 0.15, 0.25 and so on.
-    """
+    __slots__ = ("_denominator", "_length", "_numerator")
 
-    __slots__ = ("_denominator", "_length", "_numerator", "_offset", "_offset_numerator")
-
-    def __init__(self, length: Fraction, offset: Fraction = Fraction(0)) -> None:
+    def __init__(self, length: Fraction) -> None:
         self._length = float(length)
-        self._offset = float(offset)
-        # Both as whole numbers over one denominator, so that only the final division rounds.
-        self._denominator = math.lcm(length.denominator, offset.denominator)
-        self._numerator = int(length * self._denominator)
-        self._offset_numerator = int(offset * self._denominator)
+        self._numerator = length.numerator
+        self._denominator = length.denominator
 
     def at(self, n: int) -> float:
-        """Return point number `n`. Point 0 is the offset."""
-        return (self._offset_numerator + n * self._numerator) / self._denominator
+        """Return multiple number `n`."""
+        return n * self._numerator / self._denominator  # Python rounds the quotient of two whole numbers only once
 
     def passed(self, instant: float) -> int:
-        """Return the number of the last point that is not after `instant`."""
-        n = int((instant - self._offset) // self._length)  # rounding may put this off by one
+        """Return the number of the last multiple that is not after `instant`."""
+        n = int(instant // self._length)  # rounding may put this off by one
         if self.at(n + 1) <= instant:
             return n + 1
         return n if self.at(n) <= instant else n - 1
 
     def nearest(self, instant: float) -> float:
-        """Return the point that is nearest to `instant`."""
-        return self.at(round((instant - self._offset) / self._length))
+        """Return the multiple that is nearest to `instant`."""
+        return self.at(round(instant / self._length))
 
 
 class _DailyGrid(Grid):

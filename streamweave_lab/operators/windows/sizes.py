@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, Self, overload
 
 from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.operators.values.exact_time import DAY, DailyMarks, Grid, common, exact
+from streamweave_lab.operators.windows.shifted_grid import ShiftedGrid
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
@@ -143,8 +144,8 @@ class Tumbling(_WithUnits):
         return self.bounds(instant)
 
     @cached_property
-    def _grid(self) -> Grid:
-        return Grid(exact(self.seconds), exact(self.offset))
+    def _grid(self) -> Grid | ShiftedGrid:
+        return _grid_of(exact(self.seconds), self.offset)
 
     @cached_property
     def _local(self) -> LocalWindows | None:
@@ -263,8 +264,8 @@ class Sliding(_WithUnits):
         return length
 
     @cached_property
-    def _grid(self) -> Grid:
-        return Grid(self._cell_length, exact(self.offset))
+    def _grid(self) -> Grid | ShiftedGrid:
+        return _grid_of(self._cell_length, self.offset)
 
     @cached_property
     def _in_cells(self) -> tuple[int, int]:
@@ -376,6 +377,10 @@ def _grain(length: float, *shifts: float) -> float:
     if not any(shifts):
         return length
     return float(common(length, *shifts) or length)
+
+
+def _grid_of(length: Fraction, offset: float) -> Grid | ShiftedGrid:
+    return ShiftedGrid(length, exact(offset)) if offset else Grid(length)
 
 
 def _not_finite_error(instant: float) -> ValueError:
