@@ -309,7 +309,11 @@ export class Store {
   }
 
   partlyLate(node: number): number {
-    return this.countsOf(node).find(({ field }) => field === "partly_late")?.count ?? 0;
+    return this.countOf(node, "partly_late");
+  }
+
+  countOf(node: number, counter: string): number {
+    return this.countsOf(node).find(({ field }) => field === counter)?.count ?? 0;
   }
 
   /** The counters that only some nodes have, where they are not 0. */

@@ -183,10 +183,13 @@ function refusedTile(store: Store, selection: Selection): Part {
     const refused = `${counted(errors, "error")} · ${count(late)} late`;
     setAttribute(element, "data-trouble", dropped > 0 || mayBeMore || partly > 0);
     const note = earlier ? `${count(earlier)} before the resume · ${refused}` : refused;
+    const failed = sum(store.topology.nodes.map((_, node) => store.countOf(node, "failed_attempts")));
+    const unit = errors === 1 ? "error" : "errors";
     if (dropped) set(count(dropped), mayBeMore ? "or more dropped" : "dropped", note);
     else if (mayBeMore) set("?", "input may be lost", refused);
     else if (partly) set(count(partly), "partly late", `${counted(errors, "error")} · 0 dropped`);
-    else set(count(errors), errors === 1 ? "error" : "errors", `${count(late)} late · 0 dropped`);
+    else if (failed) set(count(errors), unit, `${counted(failed, "attempt")} failed · ${count(late)} late`);
+    else set(count(errors), unit, `${count(late)} late · 0 dropped`);
   };
   return { element, update };
 }
