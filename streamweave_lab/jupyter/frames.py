@@ -59,6 +59,7 @@ def topology(status: Status, url: str | None = None) -> dict[str, Any]:
                 "ins": list(node.items_in),
                 "outs": list(node.items_out),
             }
+            | ({"sets_time": True} if "sets time" in node.traits else {})
             for node in status.nodes
         ],
         "edges": [{"source": e.source, "target": e.target, "capacity": e.capacity} for e in status.edges],

@@ -6,6 +6,8 @@ export interface GraphNode {
   name: string;
   kind: string;
   role: "source" | "step" | "sink";
+  /** Whether it is a step that makes watermarks, as a source does. */
+  sets_time?: boolean;
   ins: string[];
   outs: string[];
 }

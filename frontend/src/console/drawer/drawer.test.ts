@@ -35,6 +35,12 @@ test.each([
   expect(heldBack(shape, { frontiers, newest: 10, queued: [0, 0, queued], held: [0, 0, 4] }, 3)).toContain(said);
 });
 
+test("the frontier behind a step that sets the time does not lead to a source", () => {
+  const nodes = shape.nodes.map((each) => ({ ...each, sets_time: each.name === "x.y" }));
+  const frame = { frontiers: [NaN, 99, 5, 5], newest: 10, queued: [0, 0, 0], held: [0, 0, 0] };
+  expect(heldBack({ ...shape, nodes }, frame, 3)).toContain("x.y holds it back: it sets the event time");
+});
+
 test.each([true, false])("a list is called a sample only if items were left out", (searching) => {
   expect(tallyText({ passed: 9, skipped: 1, found: 8 }, searching)).toContain("sample");
   expect(tallyText({ passed: 9, skipped: 0, found: 9 }, searching)).not.toContain("sample");

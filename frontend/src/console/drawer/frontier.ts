@@ -22,8 +22,9 @@ export function frontierText(shape: Shape, frame: Times, node: number, over: boo
 export function heldBack(shape: Shape, frame: Times, node: number): string {
   const { nodes, edges } = shape;
   const time = (index: number) => (Number.isNaN(frame.frontiers[index]) ? -Infinity : frame.frontiers[index]);
-  const { name, role } = nodes[node];
+  const { name, role, sets_time } = nodes[node];
   if (role === "source") return `The source ${name} holds it back: it may still send earlier items.`;
+  if (sets_time) return `${name} holds it back: it sets the event time, and may still get earlier items.`;
   const [slowest] = edges
     .flatMap(({ source, target }, edge) =>
       nodeOf(target) === name ? [{ edge, sender: nodes.findIndex((each) => each.name === nodeOf(source)) }] : [],

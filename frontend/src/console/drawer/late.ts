@@ -26,16 +26,18 @@ interface Lateness {
 
 const HEADS = ["Late by under", "Items", "Lag", "Would keep"];
 
-/** Whether a node has late items, receives those of another, or is a source before one that has some. */
+/** Whether a node has late items, receives those of another, or makes the watermark of one that has some. */
 export function hasLateItems(store: Store, node: number): boolean {
   const { nodes, edges } = store.topology;
   const late = new Set(nodes.filter((_, index) => store.tooLate(index)).map(({ name }) => name));
   if (!late.size) return false;
-  const { name, role } = nodes[node];
+  const { name, role, sets_time } = nodes[node];
+  const makesTimes = role === "source" || sets_time;
+  const setters = new Set(nodes.filter((each) => each.sets_time).map((each) => each.name));
   const reached = new Set([name]);
   for (const each of reached) {
     for (const { source, target } of edges) {
-      if (role === "source" && nodeOf(source) === each) reached.add(nodeOf(target));
+      if (makesTimes && nodeOf(source) === each && !setters.has(nodeOf(target))) reached.add(nodeOf(target));
     }
   }
   const senders = edges.filter(({ source, target }) => source.endsWith(".late") && nodeOf(target) === name);

@@ -22,6 +22,7 @@ from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.on_columns import InColumns, NeedsRows
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.graph.values.node_warnings import CURRENT_RUN
@@ -121,6 +122,8 @@ class _Watch:
         self._process(port, batch)
 
     def _sample(self, items: Sequence[Any], times: Sequence[float]) -> None:
+        if isinstance(items, InColumns) and not self._may_differ(items, times):
+            return
         index = max(self._next, 0)
         while index < len(items):
             if self._has_parted(items[index], times[index]):
@@ -131,6 +134,16 @@ class _Watch:
             # A failed reading is slow, and so is making a row from columns.
             index += gap + self._unreadable**2 if type(items) is list else self._checks**2
         self._next = index
+
+    def _may_differ(self, columns: Any, times: Any) -> bool:
+        """Return whether it is worth making rows of a batch of columns."""
+        from streamweave_lab.columns.times import read_seconds  # it imports NumPy
+
+        origin, names = self._origins[0], columns.block.names
+        try:
+            return bool(abs(read_seconds(columns, origin.time, None) - times.seconds).max() > _ROUNDING)
+        except NeedsRows:
+            return names is None or all(name in names for name in _time_fields(origin))
 
     def _has_parted(self, row: Any, time: float) -> bool:
         """Return whether a row has a time field, and the receiver would treat it differently by that."""
