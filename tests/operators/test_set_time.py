@@ -13,6 +13,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import GraphError, RunFailedError
+from streamweave_lab.jupyter.trace.scene import Scene
 from streamweave_lab.testing.loop import run_virtual
 
 START = 1_709_251_200
@@ -287,3 +288,6 @@ def test_a_trace_names_the_item_that_has_moved_its_watermark():
     messages = [[{"at": at, "key": 0} for at in times] for times in ([1, 2], [3, 17], [4])]
     trace = counted(sw.Replay("rows", messages) >> sw.FlatMap("each", list) >> timed()).trace()
     assert "item 2 (time 17 s, lag 5 s) moved the watermark of timed to 12 s" in str(trace.follow(n=3))
+    scene = Scene(trace._recording, "")
+    assert [mark.y for mark in scene.marks[:3]] == [2, 17, 4]
+    assert (scene.lags, list(scene.stairs), scene.has_several_sources) == ({"timed": "5 s"}, ["timed"], False)

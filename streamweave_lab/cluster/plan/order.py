@@ -21,7 +21,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
-from streamweave_lab.graph.walks import STOP, edges_after, sources_before
+from streamweave_lab.graph.walks import STOP, edges_after, sources_before, upstream_of
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import SHARD_ORDER, warns_of_order
 
@@ -29,7 +29,11 @@ from streamweave_lab.status.losses import SHARD_ORDER, warns_of_order
 def risks_behind(graph: Graph, source: Source[Any]) -> list[EventStatus]:
     """Return the risks of the nodes behind a divided source."""
     reached = [edge.target.node for edge, _ in edges_after(graph.edges, source.name, None, _carry_disorder)]
-    return [_risk(node, source) for node in reached if _goes_by_arrival(node, source) and not facts_of(source).is_live]
+    return [
+        _risk(graph, node, source)
+        for node in reached
+        if _goes_by_arrival(node, source) and not facts_of(source).is_live
+    ]
 
 
 def risks_of_timers(graph: Graph, edge: Edge) -> Iterator[EventStatus]:
@@ -78,14 +82,15 @@ def _carry_disorder(edge: Edge, _: None) -> Any:
     return STOP if facts.sorts or facts.lineage in ("running", "key") or facts.keeps == "best" else None
 
 
-def _risk(node: Node, source: Source[Any]) -> EventStatus:
+def _risk(graph: Graph, node: Node, source: Source[Any]) -> EventStatus:
     first = f"give {source.name} a time= and " if source.time is None else ""
+    is_sorted = facts_of(node).sorts and bool(upstream_of(graph, node.name).lags)  # only event times can be sorted
     remedy = facts_of(node).order_remedy or f"sort by event time with a sw.Merge right before {node.name}"
     return EventStatus(
         at=0.0,
         event=SHARD_ORDER,
         # Most windows lie within one file. So a window warns by itself, if sw.first or sw.last meets disorder.
-        level="info" if facts_of(node).sorts else "warning",
+        level="info" if is_sorted else "warning",
         node=node.name,
         subject=source.name,
         message=f"{node.name} takes its items in the order of their arrival, and shards read the parts of "

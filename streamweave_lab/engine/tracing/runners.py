@@ -199,8 +199,10 @@ class _RecordedMoves(Recorded, StampingRunner):
     def _cause_of(self, mark: Watermark) -> Move:
         if mark.time is None:
             return self._move("idle", self.promised)
-        ending = self.ending if all(channel.ended for channel in self.ins) else None
-        move = ending or self._move("item" if self._arriving else "no item", mark.time)
+        if self.ending is not None and all(channel.ended for channel in self.ins):
+            move = replace(self.ending, lag=self.source.lag)  # that of a SetTime has come from a source
+        else:
+            move = self._move("item" if self._arriving else "no item", mark.time)
         if not self.is_superseded and mark.time > (self._moves[-1].watermark if self._moves else -inf):
             self._moves.append(move)
         return move

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta, tzinfo
+from math import isfinite
 from typing import Any, NamedTuple
 
 from streamweave_lab.clock import NAIVE_EPOCH, UTC_EPOCH
@@ -132,6 +133,8 @@ def _in_zone(read: Callable[[Any], Any], zone: tzinfo | None, *, has_parts: bool
 
     def at_once(items: list[Any]) -> list[float]:
         values = [read(item) for item in items]
+        if {float, int}.issuperset(map(type, values)) and isfinite(sum(values, 0.0)):
+            return values
         is_local = fixed is not None and bool(values) and getattr(values[0], "tzinfo", None) is None
         seconds = seconds_since(epoch if is_local else UTC_EPOCH, values)
         # That shortcut gives None unless all values are datetimes of the same kind.

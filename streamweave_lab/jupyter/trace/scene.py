@@ -114,12 +114,12 @@ class Scene:
         self.keys: list[str] = []
         self.bands = self._bands()
         moves = {source: moves for source, moves in recording.watermarks.items() if moves}
-        self.stairs = {source: self._stairs(source, moves[source]) for source in self.sources if source in moves}
+        self.stairs = {source: self._stairs(source, its) for source, its in moves.items()}
         """By source: each tick at which its watermark rose, with the time and its text. None is the end of time."""
         self.lags = {source: its[-1].lag_text for source, its in moves.items()}
         self.is_cut = recording.is_cut
         self.has_given_inputs = recording.has_given_inputs
-        self.has_several_sources = len(recording.watermarks) > 1
+        self.has_several_sources = recording.source_count > 1
         if len(lags := set(self.lags.values())) == 1:
             self.heading += f" Lag {lags.pop()}."
         self._add_steps()
@@ -163,7 +163,8 @@ class Scene:
             look = _LOOKS.get(_FATES[place].replace("unfinished", "unused"))
             label = label_of(self._shown[step.index])
             number = self.looks.index(look) if look else self.sources.index(step.node)
-            marks.append(Mark(step.n, False, step.index, step.n, step.time, step.node, label, number, since))
+            time = self._recording.new_times.get(step, step.time)
+            marks.append(Mark(step.n, False, step.index, step.n, time, step.node, label, number, since))
         return marks
 
     def _results(self) -> list[Mark]:

@@ -30,7 +30,7 @@ from streamweave_lab.graph.walks import edges_before
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 from streamweave_lab.status.shards.combined import SEND
 
-_CHECKS_FOR_EACH_GAP = 16
+_CHECKS_FOR_EACH_GAP = 4
 """After so many rows of the sample, the gap between them grows by one."""
 _WIDEST_GAP = 509
 """A prime, so that the sample does not keep meeting the last row of a message or batch."""
