@@ -135,7 +135,7 @@ def parse_rate(rate: Any) -> float:
 def rate_text(rate: float) -> str:
     """Return the calls of a second as text for `parse_rate`, such as "200/s", "300/min" or "10/h"."""
     for unit in ("s", "min", "h", "day"):
-        calls = round(rate * _SECONDS_BY_UNIT[unit], 9)
+        calls = round(float(rate * _SECONDS_BY_UNIT[unit]), 9)
         if calls.is_integer() and calls >= (10 if unit == "s" else 1):
             return f"{calls:.0f}/{unit}"
     return f"{rate}/s"

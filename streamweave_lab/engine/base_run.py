@@ -296,7 +296,8 @@ class BaseRun(AnyRun, Run):
         """Change arguments of a node while it runs: `tune("tax", concurrency=16)`, `tune("rows", lag="70s")`.
 
         - `concurrency` and `timeout` of a node that awaits. A lower concurrency cancels no call.
-        - `lag` and `idle_after` of a source with event times. A watermark never goes back, so after a greater lag it
+        - `rate` and `batch` of a Call.
+        - `lag` and `idle_after` of a source or a SetTime. A watermark never goes back, so after a greater lag it
           waits until the items have caught up.
         - `speed` or `every` of a paced Replay, and `items` and `seconds` of a Throttle.
 

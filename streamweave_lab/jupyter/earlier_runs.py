@@ -22,7 +22,7 @@ from streamweave_lab.showing import instant
 from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import MAX_EVENTS, EventStatus, Status
 from streamweave_lab.status.ending import ENDED, KILLED, ended_text, ending, failed_at, failure_of
-from streamweave_lab.status.findings import edit_findings
+from streamweave_lab.status.findings import edit_findings, slots_by_load
 from streamweave_lab.status.run_end import RunEnd
 
 _NAN_IF_ABSENT = frozenset({"frontier", "backlog", "total"})
@@ -170,7 +170,7 @@ def add_past(history: History, run: PastRun, zero: float) -> None:
 
 def _summary_then(status: Status) -> Entry:
     """Return the console's summary (state, bottleneck and the like) for a Status from the past."""
-    slots = [(node.name, node.slots) for node in status.nodes if node.slots]
+    slots = slots_by_load(status)
     own = {"resumed": None, "slots": slots, "edited": edit_findings(status), "failure": None}
     return {**summary_message(summary_of(status)), **own}
 

@@ -43,7 +43,7 @@ from streamweave_lab.recording.past import Past
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import MAX_EVENTS, EventStatus, Status
 from streamweave_lab.status.ending import ENDED
-from streamweave_lab.status.findings import edit_findings
+from streamweave_lab.status.findings import edit_findings, slots_by_load
 from streamweave_lab.status.progress import ProgressMeter
 
 FRAME_SECONDS = 0.25
@@ -303,7 +303,7 @@ class Feed:
         self._note_run(status)
         if status.stale_seconds is None:
             self._last_reported = status
-        self._slots = [(node.name, node.slots) for node in status.nodes if node.slots]
+        self._slots = slots_by_load(status)
         self._edited = edit_findings(status)
 
     def _note_run(self, status: Status) -> None:

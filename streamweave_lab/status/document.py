@@ -172,6 +172,8 @@ class NodeStatus(_Document):
     """Of a Lookup: items for which its table had no row, also before a resume."""
     out_of_order: int | None = None
     """Of a KeyedStep: items that it took after a later one of their key. `in_order=True` would sort them."""
+    failed_attempts: int | None = None
+    """Of a Call or Retry: calls that failed, whether or not they were tried again."""
     guarantee: str | None = None
     """Of a sink: how often an item takes effect if a run resumes from a checkpoint, such as "effectively once".
     It is "at most once" or "best effort" if the sink's supervision may drop items."""
@@ -238,8 +240,6 @@ class NodeStatus(_Document):
     """Its policy in the graph's `supervise`, such as "restart"; None if its failure fails the run."""
     traits: tuple[str, ...] = ()
     """What it declares about itself: "filters", "makes windows", "replays", "has timers" or "holds by clock"."""
-    failed_attempts: int | None = None
-    """Of a Call or Retry: calls that failed, whether or not they were tried again."""
     limited_by: str | None = None
     """Of a Call: why it makes no more calls, if that is not its slots, such as "its rate of 300/min is the limit"."""
 

@@ -79,6 +79,12 @@ def slots_text(node: NodeStatus) -> str:
     return "" if node.slots is None else f"{node.slots_used or 0:,} of {how_many(node.slots, 'slot')}"
 
 
+def slots_by_load(status: Status) -> list[tuple[str, int]]:
+    """Return the slots of each node whose load tells how many are in use. Waiting for a rate is load too."""
+    unpaced = (node for node in status.nodes if not status.tunable.get(node.name, {}).get("rate"))
+    return [(node.name, node.slots) for node in unpaced if node.slots]
+
+
 def enough_seconds(ahead: WorkAhead) -> int:
     """Return a round time limit within which this work should be done."""
     return 10 * ceil(_RESERVE * ahead.seconds / 10)

@@ -153,6 +153,7 @@ NODES: list[sw.Node] = [
     operators.Delay("delay", 5),
     operators.Retry("retry", lambda row: 1 / (value(row) % 9)),
     operators.Retry("retry_awaited", inverse, delay=0.01, concurrency=3),
+    operators.Call("call", inverse, concurrency=3, attempts=2, delay=0.001),
     operators.CombineLatest("combined", "a", "b", "c", key=key, in_order=True),
     sw.Latest("expiring", key=key, expire_after=3600),
     sw.IntervalJoin("interval", key, key, within=(-3, 3)),

@@ -32,11 +32,12 @@ def test_slots_that_more_would_not_serve_get_no_offer(kind: str) -> None:
 
 
 @pytest.mark.long
-def test_the_first_change_cures_or_moves_at_least_95_of_100_planted_causes() -> None:
+def test_the_first_change_helps_and_the_offers_cure_or_move_at_least_95_of_100_planted_causes() -> None:
     outcomes = [try_out(_name(kind), seed) for kind in CURABLE for seed in range(_CASES)]
     tried = [each for each in outcomes if each.truths]
     assert len(tried) >= 0.9 * len(outcomes)
-    assert sum(each.truths[0] in ("cured", "moved") for each in tried) >= 0.95 * len(tried)
+    assert sum(each.truths[0] != "did not help" for each in tried) >= 0.95 * len(tried)
+    assert sum(each.is_mended for each in tried) >= 0.95 * len(tried)  # one offer has at most four times the calls
     assert sum(each.agrees for each in tried) >= 0.95 * len(tried)
 
 

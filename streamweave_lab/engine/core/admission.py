@@ -346,7 +346,7 @@ class Admission:
             self._depends_on_time |= self._is_starting
             rate = 0.0 if self._is_starting or runner.unfinished else inf
         else:
-            rate = 1 / per_item if per_item > 0 else inf
+            rate = min(1 / per_item if per_item > 0 else inf, runner.highest_rate)
         if (needed := runner.room_needed) is not None:  # a sink may know how many items keep it busy
             return _Allowance(needed, rate)
         # The first few items say little about the others, so the allowance only grows with the items that are done.

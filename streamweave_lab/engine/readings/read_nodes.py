@@ -180,8 +180,8 @@ class NodeReader:
             still_seconds=still_seconds,
             stands_for=stands_for,
             supervision=_policy(runner, run),
-            limited_by=None if usage is None else usage.limited_by,
             traits=summary.traits[node.name],
+            limited_by=None if usage is None else usage.limited_by,
         )
 
     def _state(self, runner: NodeRunner) -> NodeState:

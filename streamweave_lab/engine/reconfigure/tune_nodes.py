@@ -5,8 +5,8 @@ Tuning can change results too: a lag decides what is late, a timeout what fails,
 But these go by the moment at which a node acts, and not by when an item entered. So all nodes switch at one moment,
 between the same two turns. A slow step does not delay that, and a higher concurrency also serves the items that wait.
 
-Only a lower concurrency needs a moment. The items that were let in for 64 calls at once would be many seconds of work
-for 4, and the next drain or checkpoint would wait for them. So the sources hold back first.
+Only a lower concurrency or rate needs a moment. The items that were let in for 64 calls at once would be many seconds
+of work for 4, and the next drain or checkpoint would wait for them. So the sources hold back first.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from math import inf
 from typing import TYPE_CHECKING
 
 from streamweave_lab.config.model import Config, NoSettings, has_same_fields
@@ -42,7 +43,10 @@ async def with_short_queues(core: Core, config: Config) -> AsyncIterator[None]:
     tuning = tuning_of(config)
     fewer_slots = {}
     for runner in core.runners:
-        concurrency = runner.changes_for(tuning.get(runner.node.name, {})).get("concurrency")
+        changes = runner.changes_for(tuning.get(runner.node.name, {}))
+        concurrency = changes.get("concurrency")
+        if (rate := changes.get("rate")) and rate < (runner.node._tunable_arguments()["rate"] or inf):
+            concurrency = 1  # the shortest queue that there is
         if concurrency is not None and concurrency < runner.slot_count:
             fewer_slots[runner.index] = int(concurrency)
     if not fewer_slots:

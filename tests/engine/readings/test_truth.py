@@ -178,6 +178,8 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "traits": ["replays"],
         "workers_lost": None,
         "out_of_order": None,
+        "failed_attempts": None,
+        "limited_by": None,
         "partly_late": None,
         "unmatched": None,
         "advice": None,

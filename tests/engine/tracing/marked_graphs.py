@@ -75,6 +75,10 @@ def no_pairs(pane: sw.Pane[Any, Row]) -> list[Row]:
     return pane.items
 
 
+async def unchanged(item):
+    return item
+
+
 def failing_at_first() -> Callable[[Row], Row]:
     """Return a function that fails on each third call, and always on a seven."""
     calls = [0]
@@ -246,6 +250,7 @@ OTHERS: list[Draw] = [
     lambda name, dice: sw.Delay(name, 2.5, hold=dice.choice([2, 1000])),
     lambda name, dice: sw.Debounce(name, 1.5, key=any_key(dice)),
     lambda name, dice: sw.Retry(name, failing_at_first(), attempts=2, delay=1.5),
+    lambda name, dice: sw.Call(name, unchanged),
     lambda name, dice: sw.Throttle(name, 2, seconds=3, key=any_key(dice)),
     lambda name, dice: sw.Take(name, dice.randint(1, 12)),
     lambda name, dice: sw.SetTime(name, lambda row: picky(row)["v"], lag=dice.choice([0, 4])),

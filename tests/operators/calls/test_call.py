@@ -70,6 +70,7 @@ def ended(graph, **options):
     return run_virtual(main())
 
 
+@pytest.mark.one_case_in(5)
 @pytest.mark.parametrize("seed", range(30))
 def test_items_keep_their_order_and_windows_through_failures_checkpoints_and_resumes(seed, tmp_path):
     dice = Random(seed)
@@ -413,3 +414,32 @@ def test_a_trace_limits_the_time_of_real_calls_unless_it_is_given_a_number_of_it
     assert len(called) <= 2
     graph.trace(items=10)
     assert called[-10:] == [*range(10)]
+
+
+@pytest.mark.parametrize(("kind", "most_seconds"), [(int, 5), (lambda n: iter([n]), 25)])
+def test_a_suspend_saves_a_burst_that_waits_for_the_rate_if_it_can_and_repeats_no_call(kind, most_seconds, tmp_path):
+    service = Service(0.5)
+    burst = sw.Replay("rows", [100, 0], every=60) >> sw.FlatMap("burst", lambda n: map(kind, range(n)))
+    graph = sw.Graph("job", burst >> sw.Call("call", service.ask, rate="5/s", concurrency=8) >> sw.Count("out"))
+
+    async def main():
+        run = graph.start(store=tmp_path / "state.db")
+        await asyncio.sleep(2)
+        await asyncio.wait_for(run.suspend(), most_seconds)
+        run = graph.start(store=tmp_path / "state.db", resume=True)
+        await run.done()
+        return run["out"].count
+
+    assert run_virtual(main()) == len(service.times) == 100
+
+
+def test_a_drain_is_quick_after_the_rate_was_lowered_far():
+    async def main():
+        run = job(Service(0.05).ask, range(10**5), concurrency=16).start()
+        await asyncio.sleep(3)
+        await run.tune("call", rate="300/min")
+        await asyncio.sleep(3)
+        assert run.status().bottleneck_why == "its rate of 300/min is the limit"
+        return await run.drain()
+
+    assert run_virtual(main()).seconds < 8

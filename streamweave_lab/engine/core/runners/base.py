@@ -123,6 +123,9 @@ class RunnerBase:
     items_in_a_call = 1
     """How many items share one of these slots."""
 
+    highest_rate = inf
+    """The most items a second that its arguments allow, whatever speed was measured."""
+
     works_apart = False
     """Whether the node can be busy without needing a turn, although it awaits nothing: a sink that has a thread."""
 

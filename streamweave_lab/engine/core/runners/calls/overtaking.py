@@ -27,11 +27,11 @@ class OvertakingRunner(AsyncRunner):
     """The barrier that has to wait, because the items before it cannot be saved."""
 
     def _has_results(self) -> bool:
-        return super()._has_results() or self._overtaking() is not None
+        return super()._has_results() or self._due_to_overtake() is not None
 
     def _send_results(self) -> None:
         super()._send_results()
-        if (barrier := self._overtaking()) is not None:
+        if (barrier := self._due_to_overtake()) is not None:
             self._overtake(barrier)
 
     @property
@@ -39,9 +39,20 @@ class OvertakingRunner(AsyncRunner):
         """Items that were taken in, and that a resume from the present barrier will take in again."""
         return super().taken_behind_barrier + self._overtaken
 
+    def _due_to_overtake(self) -> Barrier | None:
+        """Return the barrier that overtakes now. A suspend first lets the calls end, so that they are not repeated."""
+        barrier = self._overtaking()
+        return None if barrier is not None and barrier.last and self.slots_used else barrier
+
+    @property
+    def _expects_barrier(self) -> bool:
+        """Whether the node is stuck, and the run waits for it to pass a barrier."""
+        return self.is_stuck and (self.index in self.core.missing or self.core.suspension is not None)
+
     def _overtaking(self) -> Barrier | None:
-        """Return the barrier that can overtake now, if there is one."""
-        if not self.is_stuck or len(self.ins) > 1 or self.stopper.has_stopped:
+        """Return the barrier that can overtake, if there is one."""
+        has_barrier = self._waits_for_barrier or self._before_checkpoint is not None
+        if not (has_barrier and self._expects_barrier) or len(self.ins) > 1 or self.stopper.has_stopped:
             return None
         core = self.core
         barrier = next((entry for _, entry in self.in_progress() if isinstance(entry, Barrier)), None)
@@ -63,6 +74,7 @@ class OvertakingRunner(AsyncRunner):
             encode(entries)
         except StateError:
             self._refused = barrier
+            self.wake()
             return
         if barrier.last:
             self.slots.clear()

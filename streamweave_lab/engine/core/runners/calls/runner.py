@@ -117,7 +117,7 @@ class CallRunner(OvertakingRunner):
     def room(self) -> int:
         """Return how many more items may be taken in. A stuck node takes more, to get at a barrier behind them."""
         room = self.most_held - len(self.slots) + self._free_marks
-        if not self.is_stuck:
+        if not self._expects_barrier:
             room = min(room, (self.bound - len(self._begun)) * self.items_in_a_call - len(self._queued))
         return max(0, room)
 
@@ -146,6 +146,7 @@ class CallRunner(OvertakingRunner):
         super().tuned(changes)
         node = self.node
         self.items_in_a_call = node.batch or 1
+        self.highest_rate = (node.rate or inf) * self.items_in_a_call
         if "rate" in changes:
             self._pace = Pace(self.core.clock, node.rate, node._placement, self._pace) if node.rate else None
         self._begin_calls()
@@ -182,7 +183,9 @@ class CallRunner(OvertakingRunner):
             if core.paused or self.is_cancelled:
                 return
             now = core.clock.now()
-            self.is_stuck = max(self._away_until, self._last_retry) > now + _LONG_WAIT_SECONDS
+            self.is_stuck = self._seconds_to_wait(now) > _LONG_WAIT_SECONDS
+            if core.suspension is not None and self._overtaking() is core.suspension:
+                return
             retry_due = self._resting[0][0] if self._resting else inf
             due = max(min(retry_due, self._queued_due(now)), self._away_until)
             if self._pace is not None and (paced := self._pace.due(now)) > max(due, now):
@@ -196,6 +199,14 @@ class CallRunner(OvertakingRunner):
             attempt = heappop(self._resting)[2] if retry_due <= now + _TICK else self._first_attempt()
             self._begun[attempt] = None
             super()._give_to_workers([attempt])
+
+    def _seconds_to_wait(self, now: float) -> float:
+        """Return for how long the last item must wait at least, for the server, for its retry or for the rate."""
+        seconds = max(self._away_until, self._last_retry) - now
+        if self._pace is None:
+            return seconds
+        calls = (len(self._queued) + self.ins[0].queued) / self.items_in_a_call
+        return max(seconds, calls * self._pace.interval)
 
     def _queued_due(self, now: float) -> float:
         """Return when the queued items are ready for a call. Their wait for more begins when a worker is free."""
