@@ -7,13 +7,10 @@ To "suspend" it is to end it with its state saved in a checkpoint.
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import TYPE_CHECKING
 
+from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import dropped_at_end, ended_text, how_ended
 from streamweave_lab.status.shards.parts import is_of_standby
-
-if TYPE_CHECKING:
-    from streamweave_lab.status.document import Status
 
 
 class Exit(IntEnum):

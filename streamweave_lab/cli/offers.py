@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING
 
 import click
 from click.core import ParameterSource
 
 from streamweave_lab.showing import printable_line
+from streamweave_lab.status.advice import Advice
 from streamweave_lab.status.advice.offer import command_line
-
-if TYPE_CHECKING:
-    from streamweave_lab.status.advice import Advice
 
 _FLAG_BY_PARAMETER = {"url": "--url", "token_file": "--token-file", "ca": "--ca"}
 

@@ -18,7 +18,7 @@ import socket
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 from uuid import uuid4
 
 from streamweave_lab.cluster.exchange.flow import Credit
@@ -187,8 +187,7 @@ def pack(value: object) -> bytes:
     """Return a value as bytes, with the code of functions and classes that another process cannot import."""
     import cloudpickle
 
-    data: bytes = cloudpickle.dumps(value)
-    return data
+    return cast("bytes", cloudpickle.dumps(value))
 
 
 def pack_job(job: Job, origin: str = "") -> PackedJob:

@@ -50,7 +50,7 @@ _THREADS = 128
 """Enough for every shard to wait for the store at the same time."""
 
 
-class _HostedJob:
+class HostedJob:
     """The shards of one job in this process."""
 
     def __init__(self, packed: PackedJob) -> None:
@@ -59,10 +59,14 @@ class _HostedJob:
         """The job's id, code and origin, without the pickled data."""
         self.job = job
         self.config = job.config
+        """The configuration in the orders."""
         self.orders = Orders()
         self.store = job.store._pooled(_CONNECTIONS)
+        """The store of the job, with the connections of this process."""
         self.reader = BlockReader(self.store, job.plan.graph.name)
+        """Fetches the blocks of items that other shards have sent."""
         self.pacer = Pacer(self.store, job.plan.graph.name, self.reader, job.commit_every)
+        """Decides when the shards commit."""
         self.shards: dict[int, HostedShard] = {}
         self.tasks: dict[int, asyncio.Task[None]] = {}
         self.events: deque[tuple[int, EventStatus]] = deque(maxlen=KEPT)
@@ -123,6 +127,7 @@ class _HostedJob:
                 del self.shards[number]
 
     async def close(self) -> None:
+        """Stop all shards, wait for them, and close the connections to the store."""
         self.follow(Orders(self.orders.number + 1, "stop"))
         await asyncio.gather(*self.tasks.values())
         _MODULES.withdraw(self.packed.id)
@@ -131,7 +136,7 @@ class _HostedJob:
         await asyncio.to_thread(self.store.close)
 
 
-_JOBS: dict[str, _HostedJob] = {}
+_JOBS: dict[str, HostedJob] = {}
 _MODULES = SentModules()
 """Imports the user's modules from the texts that the coordinators have sent."""
 _ADMIT_LOCK = threading.Lock()
@@ -192,7 +197,7 @@ def _admit(packed: PackedJob, *, has_store: bool = False) -> str | None:
         return _load(packed, rivals)
 
 
-def _load(packed: PackedJob, rivals: list[_HostedJob]) -> str | None:
+def _load(packed: PackedJob, rivals: list[HostedJob]) -> str | None:
     """Load a job with its own code, in place of jobs with other code. Return why that is not possible, or None."""
     try:
         if refusal := other_installation(packed.code):
@@ -204,7 +209,7 @@ def _load(packed: PackedJob, rivals: list[_HostedJob]) -> str | None:
             _MODULES.make_way(packed.code, others)  # unloads other versions of these modules
             _MODULES.serve(packed.id, packed.code)
             SENT.update(packed.code.sources)  # so that profiles can quote notebook cells
-        _JOBS[packed.id] = _HostedJob(packed)
+        _JOBS[packed.id] = HostedJob(packed)
     except user_failure() as error:
         _MODULES.withdraw(packed.id)
         return f"it cannot load the graph ({show_error(error)}); install the packages that it needs on all workers"
@@ -262,7 +267,7 @@ async def finds_damage(job_id: str, shards: Sequence[int]) -> bool:
 async def release(job_id: str, number: int) -> bool:
     """Suspend a shard so that another worker can continue it. Return whether it has left."""
 
-    async def leave(job: _HostedJob) -> bool:
+    async def leave(job: HostedJob) -> bool:
         if (shard := job.shards.get(number)) is not None:
             shard.is_moving = True
             shard.changed.set()
@@ -275,7 +280,7 @@ async def release(job_id: str, number: int) -> bool:
 def abandon(job_id: str, number: int) -> None:
     """Drop this worker's copy of a shard at once, also one that has ended. It saves and reports nothing more."""
 
-    def drop(job: _HostedJob) -> None:
+    def drop(job: HostedJob) -> None:
         if number in job.shards and job.tasks[number].done():
             del job.shards[number]
         elif number in job.shards:

@@ -11,7 +11,7 @@ adapt itself to its shard in three hooks, for example to write a file of its own
 from __future__ import annotations
 
 from copy import copy
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from streamweave_lab.graph.node import Node
 
@@ -38,5 +38,4 @@ def placed(node: Node, placement: Placement) -> Node:
     if hasattr(shard_node, "on_epoch"):
         shard_node = copy(shard_node.on_epoch(placement.shard, placement.epoch))
     shard_node._placement = placement  # a hook may have made a new node
-    result: Node = shard_node
-    return result
+    return cast("Node", shard_node)

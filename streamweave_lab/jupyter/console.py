@@ -13,16 +13,19 @@ that was attached with `sw.attach`.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
 import traitlets
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.events.ways_on import failure_help
+from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.protocol import Run
 from streamweave_lab.engine.readings.build_status import read_summary
 from streamweave_lab.engine.readings.frame_numbers import NumberReader
 from streamweave_lab.engine.readings.read_losses import RUNS_WITH_CONSOLES
@@ -30,6 +33,7 @@ from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
 from streamweave_lab.jupyter import assets, frames
 from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.controls import Controls
+from streamweave_lab.jupyter.earlier_runs import KeptRun
 from streamweave_lab.jupyter.feed import Feed, Message
 from streamweave_lab.jupyter.following import fetch_past, next_run, on_successor
 from streamweave_lab.jupyter.lab.pictures import WIDGET
@@ -41,16 +45,9 @@ from streamweave_lab.jupyter.panels.settings import Settings
 from streamweave_lab.jupyter.report.service import Reports
 from streamweave_lab.jupyter.static_view import static_view
 from streamweave_lab.showing import show_error
+from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.threads import soon_on
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
-
-    from streamweave_lab.engine.execution import Execution
-    from streamweave_lab.engine.protocol import Run
-    from streamweave_lab.jupyter.earlier_runs import KeptRun
-    from streamweave_lab.status.document import Status
 
 
 class Service(Protocol):

@@ -8,10 +8,15 @@ Reloading the configuration takes two presses: "reload-plan" shows the changes, 
 
 from __future__ import annotations
 
+from asyncio import AbstractEventLoop
+from collections.abc import Callable
+from concurrent.futures import Future
 from dataclasses import asdict, is_dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.actor import acting
+from streamweave_lab.config.diff import Change, Plan
+from streamweave_lab.engine.protocol import Run
 from streamweave_lab.engine.verbs.table import VERBS, VerbRow
 from streamweave_lab.errors import ConfigError, IllegalMoveError, StreamweaveError
 from streamweave_lab.jupyter.frames import text
@@ -19,14 +24,6 @@ from streamweave_lab.showing import LONGEST_ERROR, show_error, show_text
 from streamweave_lab.status.findings import USUAL_TIMEOUT
 from streamweave_lab.status.losses import losses_text
 from streamweave_lab.threads import soon_on
-
-if TYPE_CHECKING:
-    from asyncio import AbstractEventLoop
-    from collections.abc import Callable
-    from concurrent.futures import Future
-
-    from streamweave_lab.config.diff import Change, Plan
-    from streamweave_lab.engine.protocol import Run
 
 Answer = dict[str, Any]
 

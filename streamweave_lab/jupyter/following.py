@@ -8,18 +8,14 @@ process may appear at its address. `internals_of` gives the private methods by w
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.any_run import internals_of
 from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.protocol import Run
 from streamweave_lab.recording.past import Past
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from streamweave_lab.engine.protocol import Run
-    from streamweave_lab.status.document import Status
+from streamweave_lab.status.document import Status
 
 _PAUSES = (0.0, 0.5, 2.0, 10.0)
 """The seconds before each attempt to fetch the past. A run that has just started has none yet."""

@@ -9,9 +9,10 @@ from __future__ import annotations
 import os
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.protocol import Run
 from streamweave_lab.errors import StateError
 from streamweave_lab.jupyter.display import run_bundle
 from streamweave_lab.jupyter.feed import Feed
@@ -19,14 +20,11 @@ from streamweave_lab.jupyter.report.markup import tag
 from streamweave_lab.jupyter.report.page import FEEDS, write_report
 from streamweave_lab.recording.past import past_in
 from streamweave_lab.recording.reading import Record, RecordedRun, index_of_run, read_record
+from streamweave_lab.state.store import Store
 from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.diagnosis.causes import Explanation
+from streamweave_lab.status.document import Status
 from streamweave_lab.status.explain import Explained, explain
-
-if TYPE_CHECKING:
-    from streamweave_lab.engine.protocol import Run
-    from streamweave_lab.state.store import Store
-    from streamweave_lab.status.document import Status
 
 _MAX_MOMENTS = 1500
 """The most recorded snapshots that are read for the console's history."""

@@ -10,9 +10,9 @@ When the record is full, old segments are thinned: two neighbours are merged int
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 
+from streamweave_lab.grouping import totals
 from streamweave_lab.recording.entries import (
     EVENT,
     VERSION,
@@ -101,10 +101,8 @@ class SegmentLog:
             closed = sorted(segment for segment in self._sizes if segment != self._current)
             if not closed:
                 return
-            by_level: Counter[int] = Counter()
-            for segment in closed:
-                by_level[segment.level] += self._sizes[segment]
-            level = by_level.most_common(1)[0][0]  # the one with the most bytes
+            bytes_by_level = totals((segment.level, self._sizes[segment]) for segment in closed)
+            level = max(bytes_by_level, key=bytes_by_level.__getitem__)
             index, oldest = next((i, segment) for i, segment in enumerate(closed) if segment.level == level)
             if level >= _LAST_LEVEL or oldest.version != VERSION:  # another format cannot be read, and so not thinned
                 self._delete(oldest)

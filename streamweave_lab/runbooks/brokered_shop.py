@@ -13,19 +13,17 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from threading import Event
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from streamweave_lab.connector_base.server import AwayError, Server
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.messages.source import MessageSource
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.runbooks.drill import FireDrill
 from streamweave_lab.runbooks.orders import numbered_rows
 from streamweave_lab.runbooks.programs import broker
 from streamweave_lab.runbooks.troubled_shops import audit
-
-if TYPE_CHECKING:
-    from streamweave_lab.runbooks.drill import FireDrill
 
 _ADDRESS_FILE = "broker.address"
 """The file in the drill's folder from which the service learns the broker's host and port."""

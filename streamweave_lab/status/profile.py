@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from html import escape
 
-from streamweave_lab.grouping import grouped
+from streamweave_lab.grouping import grouped, totals
 from streamweave_lab.showing import printable
 
 _MAX_LINES = 30
@@ -148,9 +148,7 @@ def joined_profile(parts: Sequence[Profile]) -> Profile:
 
 def _merge_line(measurements: list[ProfileLine]) -> ProfileLine:
     """Merge the measurements of one line, and name the library function that took most of its time."""
-    seconds_by_call: defaultdict[str, float] = defaultdict(float)
-    for line in measurements:
-        seconds_by_call[line.calls] += line.seconds
+    seconds_by_call = totals((line.calls, line.seconds) for line in measurements)
     largest = max(measurements, key=lambda line: line.seconds)
     seconds = sum(seconds_by_call.values())
     exact_seconds = sum(line.seconds for line in measurements if line.is_exact)

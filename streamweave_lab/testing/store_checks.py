@@ -291,9 +291,7 @@ def _database_damages(store: TransactionalStore) -> dict[str, Damage]:
         "a bit of the manifest is flipped": ("streamweave_checkpoints", "manifest", "id"),
     }
     damages: dict[str, Damage] = {how: partial(_execute, store, statement) for how, statement in statements.items()}
-    for how, (table, column, key) in flipped.items():
-        damages[how] = partial(_flip, store, table, column, key)
-    return damages
+    return damages | {how: partial(_flip, store, table, column, key) for how, (table, column, key) in flipped.items()}
 
 
 def _execute(store: TransactionalStore, statement: str, checkpoint_id: int) -> None:

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from math import inf
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS, Coordinator
@@ -134,8 +134,7 @@ async def tap(cluster: Coordinator, pattern: str, n: int, seconds: float | None,
 async def ask(cluster: Coordinator, question: Question[T]) -> T:
     """Ask the shards a question, and join their answers. Raises: ValueError if it is refused."""
     if isinstance(question, NodeQuestion):
-        answer: T = await _ask_all_shards_of_node(cluster, question)
-        return answer
+        return cast("T", await _ask_all_shards_of_node(cluster, question))
     # The other kind is a peek at passing items. It shows only some anyway, so it goes on without a silent shard.
     shards = [] if cluster.lifecycle.over else cluster.roster.answering()
     return question.combined(await _answers_by_shard(cluster, shards, question, _PEEK_SECONDS))

@@ -21,7 +21,7 @@ from contextlib import contextmanager
 from copy import copy
 from functools import cached_property
 from math import inf
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange import Reading, wake_receives
@@ -30,15 +30,13 @@ from streamweave_lab.cluster.exchange.split_progress import SplitProgress
 from streamweave_lab.cluster.shard.commit import Unread, readings_from
 from streamweave_lab.cluster.shard.lineage import WENT_BACK, Lineage, lost_in, missing_from
 from streamweave_lab.connector_base.splits.progress import ShardProgress
+from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.errors import StateError, WentBackError, user_failure
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.outages import SAY_AFTER, SILENT_SECONDS, problem_code
 from streamweave_lab.state.stores.database import Database, TransactionalStore
 from streamweave_lab.state.stores.sqlite import SqliteStore
 from streamweave_lab.threads import soon_on
-
-if TYPE_CHECKING:
-    from streamweave_lab.engine.core.turns import Core
 
 _POLL_SECONDS = 0.04
 _MAX_POLL_SECONDS = 0.2

@@ -122,10 +122,8 @@ def _reset_inputs(
 def _align_counts(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> None:
     """Make the counts at both ends of a new edge agree, or earlier items would seem lost or still on their way."""
     sender, target = edge.source.node.name, edge.target.node
-    sent = 0
-    for by_node in snapshots.values():
-        if sender in by_node:
-            sent += by_node[sender].marks.get("counts", {}).get("out", {}).get(edge.source.name, 0)
+    marks = [by_node[sender].marks for by_node in snapshots.values() if sender in by_node]
+    sent = sum(each.get("counts", {}).get("out", {}).get(edge.source.name, 0) for each in marks)
     missing = sent - _items_of_target(snapshots, next_run, edge)
     if missing > 0:  # counts are summed over the shards, so the first one takes the difference
         first_shard = snapshots[next_run.shards_of(target.name)[0]]

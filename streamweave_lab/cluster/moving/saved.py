@@ -78,12 +78,9 @@ class SavedRun:
 def layout_of(plan: SpreadPlan) -> dict[str, list[int]]:
     """Return the layout of a run that follows `plan`."""
     layout = {name: sorted(shards) for name, shards in plan.places.items()}  # the shards of each node
-    for exchanged in plan.exchanged:  # the edges between shards
-        layout[repr(exchanged.edge)] = []
+    layout |= {repr(exchanged.edge): [] for exchanged in plan.exchanged}  # the edges between shards
     divided_nodes = [node for node in plan.graph if len(plan.places[node.name]) > 1]
-    for node in divided_nodes:
-        if facts_of(node).matches_keys:
-            layout[KEYS_BY_VALUE.format(node.name)] = []
+    layout |= {KEYS_BY_VALUE.format(node.name): [] for node in divided_nodes if facts_of(node).matches_keys}
     for node in divided_nodes:
         if has_keys(node):
             layout[f"{_describe_key_functions(node)} {node.state_version}"] = []

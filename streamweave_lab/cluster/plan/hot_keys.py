@@ -23,6 +23,7 @@ from streamweave_lab.cluster.plan.keys import KEY_GROUPS, ShardFinder, text_of
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.redaction import show_item
+from streamweave_lab.grouping import totals
 from streamweave_lab.status.document import HeavyKey, HotShard, Status
 
 if TYPE_CHECKING:
@@ -173,13 +174,8 @@ def _hot(node: str, senders: list[tuple[int, Summary]], shards: int) -> Iterator
     total = sum(items for items, _ in senders)
     if total < _MIN_ITEMS_TO_JUDGE:
         return
-    shares = defaultdict[int, float](float)
-    keys = defaultdict[_Key, float](float)
-    for items, summary in senders:
-        for shard, share in summary.shards.items():
-            shares[shard] += share * items / total
-        for key, share in summary.keys.items():
-            keys[key] += share * items / total
+    shares = totals((shard, share * items / total) for items, each in senders for shard, share in each.shards.items())
+    keys = totals((key, share * items / total) for items, each in senders for key, share in each.keys.items())
     shard = max(shares, key=shares.__getitem__)
     fair_share = ceil(KEY_GROUPS / shards) / KEY_GROUPS  # shards get whole groups of keys
     # A shard is hot with three times its fair share. With few shards that is out of reach, so 0.3 more is enough.

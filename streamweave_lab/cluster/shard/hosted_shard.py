@@ -18,22 +18,20 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from random import SystemRandom
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from uuid import uuid4
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange import Outgoing
-from streamweave_lab.cluster.exchange.block_reader import BlockReader, ShardBlocks
-from streamweave_lab.cluster.messages import Job, Orders, ShardAnswer, machine
+from streamweave_lab.cluster.exchange.block_reader import ShardBlocks
+from streamweave_lab.cluster.messages import ShardAnswer, machine
 from streamweave_lab.cluster.plan.hot_keys import summaries_of
 from streamweave_lab.cluster.plan.shard_graph import graph_of_shard
 from streamweave_lab.cluster.resuming.staging import first_state, resume_of_shard
 from streamweave_lab.cluster.shard.config import ShardConfig
 from streamweave_lab.cluster.shard.lineage import WENT_BACK, Lineage
-from streamweave_lab.cluster.shard.pacing.pacer import Pacer
 from streamweave_lab.cluster.shard.tables import ClusterRecord, ShardLog, ShardRecord, Wanted
 from streamweave_lab.cluster.shard.writer import ShardWriter
-from streamweave_lab.config.model import Config
 from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.lifecycle import State
@@ -45,12 +43,14 @@ from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.outages import problem_code
 from streamweave_lab.state.savepoints import has_savepoint
 from streamweave_lab.state.store import Checkpoint
-from streamweave_lab.state.stores.database import TransactionalStore
 from streamweave_lab.status.condition import Condition, reason
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.shards.combined import combine
 from streamweave_lab.threads import outcome_of
+
+if TYPE_CHECKING:
+    from streamweave_lab.cluster.worker import HostedJob
 
 T = TypeVar("T")
 
@@ -61,27 +61,6 @@ _LONGEST_WAIT_SECONDS = 60.0
 _RETRY_SECONDS = 1.0
 _LEFT_OUT_OF_ANSWERS: dict[str, Any] = {"events": (), "config": None, "tunable": {}}
 """Parts of a shard's Status. Events travel separately, and the coordinator knows the rest."""
-
-
-class Host(Protocol):
-    """The part of a worker that all shards of one job share."""
-
-    job: Job
-    store: TransactionalStore
-    """The store of the job, with the connections of this process."""
-    reader: BlockReader
-    """Fetches the blocks of items that other shards have sent."""
-    pacer: Pacer
-    """Decides when the shards commit."""
-    orders: Orders
-    config: Config | None
-    """The configuration in the orders."""
-    shards: dict[int, HostedShard]
-    heard_at: float
-    """When the coordinator last sent orders."""
-
-    def report(self, event: EventStatus) -> None:
-        """Pass an event on to the coordinator."""
 
 
 class _OpenShard(NamedTuple):
@@ -96,7 +75,7 @@ class _OpenShard(NamedTuple):
 class HostedShard:
     """Runs one shard until it ends, moves, or is taken over. Only `answer` may be called from another thread."""
 
-    def __init__(self, host: Host, run_number: int, number: int) -> None:
+    def __init__(self, host: HostedJob, run_number: int, number: int) -> None:
         self._host = host
         self._run_number = run_number
         self.number = number

@@ -8,15 +8,18 @@ from __future__ import annotations
 
 from math import inf
 from threading import Event, Thread
+from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.board import NOTE_SECONDS, Presence, write_note
 from streamweave_lab.cluster.messages import StoreLink, machine
-from streamweave_lab.cluster.shard.hosted_shard import Host
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.outages import SILENT_SECONDS, problem_code
+
+if TYPE_CHECKING:
+    from streamweave_lab.cluster.worker import HostedJob
 
 _RECENT_SECONDS = 3.0
 """A commit or an order counts for this long. An idle shard confirms its commit more often."""
@@ -25,7 +28,7 @@ _RECENT_SECONDS = 3.0
 class StoreProof:
     """Watches one job's link to the store, from the first call of `link` until `close`. Any thread may use it."""
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: HostedJob) -> None:
         self._host = host
         self._written_at = -inf
         """The wall time at which the last note that has arrived was sent."""

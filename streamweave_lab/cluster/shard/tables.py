@@ -115,12 +115,12 @@ class ShardRecord:
     """How often it was started since it last lived long enough to commit. A high number means a crash loop."""
 
 
+@dataclass(eq=False, repr=False)
 class ShardLog:
     """Reads and writes the rows of one graph. Every method waits for the database, so call it outside event loops."""
 
-    def __init__(self, store: TransactionalStore, graph: str) -> None:
-        self.store = store
-        self.graph = graph
+    store: TransactionalStore
+    graph: str
 
     # --- The whole cluster ---
 

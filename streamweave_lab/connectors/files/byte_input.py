@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import os
 import zlib
+from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -87,7 +88,7 @@ class Checksum(NamedTuple):
         return found == self
 
 
-class ByteInput:
+class ByteInput(ABC):
     """The base of the inputs. It counts the bytes that were read, and keeps both their ends for the fingerprint."""
 
     offset = 0
@@ -131,13 +132,13 @@ class ByteInput:
         """Continue at `offset`, or at the end if that comes first."""
         return self.read_to(offset)
 
+    @abstractmethod
     def close(self) -> None:
         """Release the file. Calling this twice is harmless."""
-        raise NotImplementedError
 
+    @abstractmethod
     def _next_chunk(self, size: int) -> bytes | None:
         """Fetch the next chunk, with the same results as `read`. It may be longer than `size`."""
-        raise NotImplementedError
 
 
 class LocalInput(ByteInput):

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
+from typing import cast
 
 from streamweave_lab.connectors.formats.extra_rows import Row, Totals, has_label, is_units_row
 from streamweave_lab.connectors.formats.findings import Findings
@@ -45,8 +46,7 @@ class TableFindings:
     @property
     def header(self) -> Sequence[str]:
         """The names in the first header of several columns that was read."""
-        names: Sequence[str] = self.findings.known.get("header", ())
-        return names
+        return cast("Sequence[str]", self.findings.known.get("header", ()))
 
     def note_header(self, header: Header, rows: Sequence[Sequence[str]]) -> None:
         """Warn if the columns have changed, or if those that `columns=` names by position have changed places."""

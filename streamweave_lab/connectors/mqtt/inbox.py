@@ -9,13 +9,12 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from threading import Event, Thread
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
+
+from paho.mqtt.client import MQTTMessage
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.mqtt.connection import MAX_UNACKNOWLEDGED, Connection
-
-if TYPE_CHECKING:
-    from paho.mqtt.client import MQTTMessage
 
 # The limits of an inbox. MQTT's own limit for unacknowledged messages counts neither bytes nor messages with QoS 0,
 # which are never acknowledged.

@@ -12,7 +12,6 @@ For speed, entries with the same "layout" (the same names and `_json`) are conve
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
@@ -33,6 +32,7 @@ from streamweave_lab.connectors.formats.record_types import fields_of
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.graph.fields.uses import NO_USES, FieldUses
 from streamweave_lab.graph.items.dict_rows import dict_builder
+from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import show
 
 Fields = list[bytes]
@@ -95,9 +95,8 @@ def field_value(fields: Fields, name: bytes) -> bytes:
 
 def as_dict(fields: Fields) -> dict[str | bytes, Any]:
     """Return an entry as a dict, to be sent on the port `error`. A repeated name has the list of its values."""
-    values = defaultdict(list)
-    for name, value in zip(fields[::2], fields[1::2], strict=True):
-        values[_text_or_bytes(name)].append(_text_or_bytes(value))
+    texts = [_text_or_bytes(each) for each in fields]
+    values = grouped(zip(texts[::2], texts[1::2], strict=True))
     return {name: each if len(each) > 1 else each[0] for name, each in values.items()}
 
 
@@ -122,9 +121,7 @@ class EntryValues:
         items = self._convert_if_alike(entries)
         if items is not None:
             return items
-        indexes_by_layout = defaultdict(list)
-        for index, fields in enumerate(entries):
-            indexes_by_layout[_layout_of(fields)].append(index)
+        indexes_by_layout = grouped((_layout_of(fields), index) for index, fields in enumerate(entries))
         items = [None] * len(entries)
         for indexes in indexes_by_layout.values():
             group_items = self.convert([entries[index] for index in indexes])

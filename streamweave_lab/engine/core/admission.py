@@ -21,11 +21,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from math import inf
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple
 
 from streamweave_lab.engine.core.batch_size import LARGEST_OF_COLUMNS, TURN_SECONDS
 from streamweave_lab.engine.core.channel import Channel
-from streamweave_lab.engine.core.interfaces import BLOCKED, Timer, Turns
+from streamweave_lab.engine.core.interfaces import BLOCKED, Timer
 from streamweave_lab.engine.core.node_rates import Gain, Load, Speed
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
@@ -37,6 +37,9 @@ from streamweave_lab.engine.core.runners.split_source import SplitsRunner
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.walks import nodes_before
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.core.turns import Core
 
 QUEUE_SECONDS = 0.5
 """The work that may wait for a node with slots, so that it never runs dry."""
@@ -72,13 +75,6 @@ _TIMER_SECONDS = 0.5
 """Seconds until a review that a timer brings about."""
 _SLACK = 8
 """So many items more than expected on an edge are not worth a review."""
-
-
-class _Core(Turns, Protocol):
-    """The members of the core that admission uses."""
-
-    sources: list[SourceRunner]
-    channels: list[Channel]
 
 
 class Room(NamedTuple):
@@ -144,7 +140,7 @@ class _Receiver:
 class Admission:
     """Gives the sources of one run their credit."""
 
-    def __init__(self, core: _Core) -> None:
+    def __init__(self, core: Core) -> None:
         self._core = core
         is_shard = core.graph.cluster_run is not None
         self._fewest = 1 if is_shard else 2
@@ -451,7 +447,7 @@ def _is_stalled(channel: Channel, rooms: dict[Channel, Room]) -> bool:
     return channel.queued >= channel.capacity and rooms[channel].is_stalled
 
 
-def _after_calls(core: _Core) -> set[int]:
+def _after_calls(core: Core) -> set[int]:
     """Return the indexes of the nodes without slots that come after an async source or step, or after a Delay."""
     indexes: set[int] = set()
     for runner in core.runners:
@@ -461,7 +457,7 @@ def _after_calls(core: _Core) -> set[int]:
     return {index for index in indexes if not core.runners[index].slot_count}
 
 
-def _after_unsized_edges(core: _Core) -> set[int]:
+def _after_unsized_edges(core: Core) -> set[int]:
     """Return the indexes of the nodes that items reach by way of an edge that is not sized."""
     indexes: set[int] = set()
     for runner in core.runners:

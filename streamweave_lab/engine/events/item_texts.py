@@ -6,6 +6,7 @@ an item may be shown. Then the values of the configuration's secrets are masked 
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Any
 
 from streamweave_lab.config.secrets import Secrets
@@ -19,12 +20,12 @@ _MAX_ERROR_CHARACTERS = 300
 _MAX_TRACEBACK_CHARACTERS = 4000
 
 
+@dataclass(eq=False, repr=False)
 class ItemTexts:
     """Describes the items and errors of one run as text. No method raises."""
 
-    def __init__(self, redact: Redact, secrets: Secrets) -> None:
-        self.redact = redact
-        self.secrets = secrets
+    redact: Redact
+    secrets: Secrets
 
     def item(self, port: str, item: Any, limit: int = LONGEST) -> str:
         """Return at most `limit` characters about an item at a port."""

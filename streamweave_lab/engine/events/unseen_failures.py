@@ -11,18 +11,16 @@ import threading
 from contextvars import Context, copy_context
 from functools import partial
 from textwrap import indent
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 from weakref import ref
 
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.readings.read_losses import has_no_viewer
+from streamweave_lab.errors import RunFailedError
 from streamweave_lab.showing import printable
 from streamweave_lab.tracebacks.debugger import running_shell
-
-if TYPE_CHECKING:
-    from streamweave_lab.engine.base_run import BaseRun
-    from streamweave_lab.errors import RunFailedError
 
 R = TypeVar("R", bound="BaseRun")
 

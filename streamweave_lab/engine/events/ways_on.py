@@ -10,20 +10,17 @@ import re
 from dataclasses import dataclass
 from pathlib import PurePath
 from traceback import walk_tb
-from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.events.start_lines import StartLines, starts_a_run
 from streamweave_lab.engine.profiling.sources import own_sources
 from streamweave_lab.errors import is_fault_of_item
+from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import failed_at, failure_of
 from streamweave_lab.status.losses import with_advice
 from streamweave_lab.tracebacks.debugger import can_debug
 from streamweave_lab.tracebacks.frames import failing_call
 from streamweave_lab.tracebacks.own_line import Owner, owner_of
-
-if TYPE_CHECKING:
-    from streamweave_lab.status.document import EventStatus, Status
 
 _MAX_FRAMES = 5
 _FRAME_WITH_CODE = re.compile(r'File "([^"]+)", line (\d+), in (.+)\n +(?!File ")(.+)')

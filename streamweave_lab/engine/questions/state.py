@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Generator, Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, TypeVar, cast
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.questions.base import NodeQuestion
@@ -123,8 +123,7 @@ async def _run_in_slices(work: Generator[None, None, T]) -> T:
         try:
             next(work)
         except StopIteration as end:
-            result: T = end.value
-            return result
+            return cast("T", end.value)
         if SYSTEM_CLOCK.now() > slice_ends_at:
             # Not `sleep(0)`: the run's scheduler lets ready tasks go first, so the graph would get no time.
             await asyncio.sleep(_SLICE_SECONDS)

@@ -125,11 +125,11 @@ def _tuning_problems(graph: Graph, config: Config) -> Iterator[str]:
             why = f"{argument} is a setting, {where}; change it with configure({argument}=…)"
         elif other_way := graph[node]._how_to_change(argument):
             why = f"cannot be tuned, {where}; {other_way}"
-        elif node not in tunable:
-            can_change = f"{node} can change no argument during a run; {_what_can_change(tunable)}"
-            why = f"cannot be tuned, {where}; {can_change}; {_REMEDY}"
         else:
-            can_change = f"during a run {node} can change only {', '.join(tunable[node])}"
+            if node in tunable:
+                can_change = f"during a run {node} can change only {', '.join(tunable[node])}"
+            else:
+                can_change = f"{node} can change no argument during a run; {_what_can_change(tunable)}"
             why = f"cannot be tuned, {where}; {can_change}; {_REMEDY}"
         yield FieldProblem(f"{printable(name)}: {why}", name)
     if len(wrong) > _MOST_PROBLEMS:

@@ -10,16 +10,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
 from streamweave_lab.state.committing import Committing
 from streamweave_lab.state.outages import is_locked_or_away
-
-if TYPE_CHECKING:
-    from streamweave_lab.graph.node import Node
-    from streamweave_lab.state.store import Store
+from streamweave_lab.state.store import Store
 
 _SHARD_SUFFIX = re.compile(r"\.shard-\d+$")
 

@@ -11,7 +11,6 @@ virtual: the clock jumps ahead whenever all nodes wait. Each node is treated in 
 from __future__ import annotations
 
 import copy
-from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from math import inf
@@ -29,6 +28,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait
+from streamweave_lab.grouping import totals
 from streamweave_lab.showing import show_text
 
 _BATCH_ITEMS = 256
@@ -95,10 +95,7 @@ def run_shadow(graph: Graph, snapshots: Mapping[str, NodeSnapshot], items: int, 
 
 
 def _summarize(graph: Graph, core: Core, facts: list[Fact], not_run: dict[str, str]) -> Shadow:
-    refused: Counter[str] = Counter()
-    for fact in facts:
-        if isinstance(fact, ItemsRefused):
-            refused[fact.failure.node] += fact.count
+    refused = totals((fact.failure.node, fact.count) for fact in facts if isinstance(fact, ItemsRefused))
     failure = next((fact for fact in facts if isinstance(fact, RunFailed)), None)
     sinks = {node.name: core.by_name[node.name].node for node in graph if isinstance(node, Sink)}
     first_items = {}
@@ -109,7 +106,7 @@ def _summarize(graph: Graph, core: Core, facts: list[Fact], not_run: dict[str, s
         came_in={runner.node.name: vars(runner.node).get("brought", 0) for runner in core.sources},
         would_come_out={name: cast(_StandIn, sink).counted for name, sink in sinks.items()},
         first=first_items,
-        refused=dict(refused),
+        refused=refused,
         late={runner.node.name: runner.late_items for runner in core.runners if runner.late_items},
         not_run=not_run,
         failed=None if failure is None else _describe_failure(graph, failure),

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
 from contextlib import suppress
+from dataclasses import dataclass
 from datetime import date, datetime
 from functools import cached_property
 from math import isclose
@@ -22,11 +23,11 @@ from streamweave_lab.operators.replay.tables import table_in
 from streamweave_lab.operators.values.dataframes import columns_of_items
 
 
+@dataclass(eq=False, repr=False)
 class Finder:
     """Looks among the items or the results of a trace, which it gets by their numbers."""
 
-    def __init__(self, steps: Mapping[int, Step]) -> None:
-        self.steps = steps
+    steps: Mapping[int, Step]
 
     def numbers(self, wanted: Any) -> list[int]:
         """Return the numbers of all that `wanted` may mean. Raises: ValueError for a table without exactly one row."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 GENERATED = str(Path(__file__).with_name("<"))
 """The prefix of the made-up file names of these functions, which look like "<this folder>/<dicts>"."""
@@ -22,5 +22,4 @@ def generated_function(name: str, source: str, names: Mapping[str, Any]) -> Call
     namespace = {**names, "__name__": __name__}
     file = f"{GENERATED}{name}>"
     exec(compile(source, file, "exec"), namespace)  # noqa: S102 - the callers write it from numbers alone
-    function: Callable[..., Any] = namespace.pop(name)
-    return function
+    return cast("Callable[..., Any]", namespace.pop(name))

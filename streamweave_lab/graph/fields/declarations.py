@@ -12,7 +12,7 @@ from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from math import isfinite
-from typing import Any
+from typing import Any, cast
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.errors import GraphError
@@ -158,8 +158,7 @@ def _checked_limit(owner: str, kind: str, limit: Any) -> Number:
         limit = limit.tolist()
     if not _is_number(limit):
         raise GraphError(f"{owner}: {kind}= needs a finite number, not {show(limit, 80)}")
-    number: Number = limit
-    return number
+    return cast("Number", limit)
 
 
 def _is_number(value: object) -> bool:

@@ -57,8 +57,7 @@ def _function_for(owner: object, argument: str, pick: Any, *, needed: bool) -> C
     if not callable(pick) and (needed or pick is not None):
         raise GraphError(f"{owner}: {argument}= needs a function, a field name or a list of names, not {show(pick)}")
     check_function(owner, argument, pick)
-    function: Callable[[Any], Any] | None = pick
-    return function
+    return cast("Callable[[Any], Any] | None", pick)
 
 
 def predicate_of(owner: object, argument: str, pick: Callable[..., Any] | str) -> Callable[[Any], Any]:

@@ -18,7 +18,7 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.showing import show_error
@@ -91,8 +91,7 @@ def ask(kernel_address: str, question: Message, seconds: float) -> Message | Non
         connection.sendall(f"{address_fields['server']}{json.dumps(question)}\n".encode())
         with connection.makefile("rb") as reply, suppress(ValueError):  # it ended in the middle of its answer
             if secrets.compare_digest(reply.read(len(address_fields["kernel"])), address_fields["kernel"].encode()):
-                answer: Message = json.load(reply)
-                return answer
+                return cast("Message", json.load(reply))
     return None
 
 

@@ -10,29 +10,25 @@ ended. Only what has changed is sent. All calls come on the kernel's event loop.
 
 from __future__ import annotations
 
+from asyncio import AbstractEventLoop
+from collections.abc import Callable
+from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.protocol import Run
 from streamweave_lab.engine.questions.peek import LONGEST_TEXT, Peek, Peeked
 from streamweave_lab.engine.questions.routing import insight_into
-from streamweave_lab.engine.questions.settings import SettingsQuestion
+from streamweave_lab.engine.questions.settings import NodeSettings, SettingsQuestion
 from streamweave_lab.engine.readings.read_splits import read_splits
 from streamweave_lab.jupyter.panels.answering import reason_of, when_done
+from streamweave_lab.status.document import RefusalStatus, SplitsStatus
 from streamweave_lab.status.lag import lag_order
+from streamweave_lab.status.outside import SplitLag
 from streamweave_lab.status.shards.splits import splits_of
-
-if TYPE_CHECKING:
-    from asyncio import AbstractEventLoop
-    from collections.abc import Callable
-    from concurrent.futures import Future
-
-    from streamweave_lab.engine.protocol import Run
-    from streamweave_lab.engine.questions.settings import NodeSettings
-    from streamweave_lab.status.document import RefusalStatus, SplitsStatus
-    from streamweave_lab.status.outside import SplitLag
 
 LEASE_SECONDS = 15.0
 """A drawer whose page has vanished counts as open for this long. Open drawers report every 5 s."""

@@ -8,26 +8,23 @@ Each change of a run's configuration is a numbered *version* in its history. Aft
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Container
 from dataclasses import asdict
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from streamweave_lab.config.diff import Change
 from streamweave_lab.config.form import Form, problems_by_field, read_entries
 from streamweave_lab.config.history import History, Version
 from streamweave_lab.config.tuning import node_and_argument
 from streamweave_lab.config.tuning_form import argument_text
+from streamweave_lab.engine.protocol import Run
+from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.jupyter.panels.answering import Result, answer_in_thread
 from streamweave_lab.jupyter.panels.changing import PageChanges
 from streamweave_lab.jupyter.panels.settings_reader import reader_of
 from streamweave_lab.showing import show
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Container
-
-    from streamweave_lab.config.diff import Change
-    from streamweave_lab.engine.protocol import Run
-    from streamweave_lab.engine.reports import Reloaded
 
 _MAX_VERIFY_SECONDS = 600
 """The same limit as over HTTP."""

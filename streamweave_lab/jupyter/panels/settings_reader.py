@@ -10,18 +10,16 @@ from __future__ import annotations
 import asyncio
 import weakref
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.config.form import Form, form_of, guess_form
+from streamweave_lab.config.history import Version
+from streamweave_lab.config.model import Config
 from streamweave_lab.config.tuning_form import with_tuning
 from streamweave_lab.engine.base_run import BaseRun
+from streamweave_lab.engine.protocol import Run
 from streamweave_lab.errors import RemoteError
-
-if TYPE_CHECKING:
-    from streamweave_lab.config.history import Version
-    from streamweave_lab.config.model import Config
-    from streamweave_lab.engine.protocol import Run
-    from streamweave_lab.status.document import Status
+from streamweave_lab.status.document import Status
 
 _OLD_RELEASE_NOTE = (
     "The process has an older version, which sends no limits, choices or descriptions. It still checks each change."

@@ -9,26 +9,22 @@ from __future__ import annotations
 
 import os
 from base64 import b64encode
+from collections.abc import Iterable, Sequence
 from hashlib import sha256
 from html import escape
 from importlib.resources import files
 from pathlib import Path
-from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
+from streamweave_lab.engine.protocol import Run
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing
+from streamweave_lab.jupyter.earlier_runs import KeptRun
 from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.panels.settings_reader import Reading, reader_of
 from streamweave_lab.jupyter.report import sections
 from streamweave_lab.jupyter.report.markup import Html, note, tag
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from streamweave_lab.engine.protocol import Run
-    from streamweave_lab.jupyter.earlier_runs import KeptRun
-    from streamweave_lab.status.document import Status
+from streamweave_lab.status.document import Status
 
 FEEDS: WeakKeyDictionary[Run, Feed] = WeakKeyDictionary()
 """The Feed of each run that has a console, and of each recorded run that was opened."""

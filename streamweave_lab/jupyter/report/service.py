@@ -7,20 +7,17 @@ send with each refresh, and calls `end` when the run has ended.
 from __future__ import annotations
 
 import re
+from asyncio import AbstractEventLoop
+from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.protocol import Run
 from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.panels.answering import Result, answer_in_thread
 from streamweave_lab.jupyter.panels.settings_reader import reader_of
 from streamweave_lab.jupyter.report.page import FEEDS, report_of
-
-if TYPE_CHECKING:
-    from asyncio import AbstractEventLoop
-    from collections.abc import Callable
-
-    from streamweave_lab.engine.protocol import Run
 
 
 class Reports:

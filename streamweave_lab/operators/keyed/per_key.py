@@ -8,13 +8,16 @@ It is a descriptor, and holds no values itself. They are in the node, as `node._
 from __future__ import annotations
 
 from copy import deepcopy
-from typing import Any, Generic, Protocol, Self, overload
+from typing import TYPE_CHECKING, Any, Generic, Self, overload
 
 from typing_extensions import TypeVar
 
 from streamweave_lab.errors import NotRunningError
 from streamweave_lab.graph.own_names import as_defined
 from streamweave_lab.operators.values.value_shapes import SCALARS, can_change
+
+if TYPE_CHECKING:
+    from streamweave_lab.operators.keyed.keyed_step import KeyedStep
 
 V = TypeVar("V", bound=Any, default=Any)
 
@@ -48,8 +51,8 @@ class PerKey(Generic[V]):
     @overload
     def __get__(self, node: None, owner: type) -> Self: ...
     @overload
-    def __get__(self, node: _Keyed, owner: type) -> V: ...
-    def __get__(self, node: _Keyed | None, owner: type) -> Any:
+    def __get__(self, node: KeyedStep[Any, Any, Any], owner: type) -> V: ...
+    def __get__(self, node: KeyedStep[Any, Any, Any] | None, owner: type) -> Any:
         if node is None:
             return self
         values = self._values_in(node)
@@ -64,15 +67,15 @@ class PerKey(Generic[V]):
             node._handed_out[self._name] = value
         return value
 
-    def __set__(self, node: _Keyed, value: V) -> None:
+    def __set__(self, node: KeyedStep[Any, Any, Any], value: V) -> None:
         self._values_in(node)[node.key] = value
         if type(value) not in SCALARS:
             node._handed_out[self._name] = value
 
-    def __delete__(self, node: _Keyed) -> None:
+    def __delete__(self, node: KeyedStep[Any, Any, Any]) -> None:
         self._values_in(node).pop(node.key, None)
 
-    def _values_in(self, node: _Keyed) -> dict[Any, V]:
+    def _values_in(self, node: KeyedStep[Any, Any, Any]) -> dict[Any, V]:
         """Return this attribute's values in `node`, by key."""
         if node._outbox is None:  # no run has opened this node
             raise NotRunningError(node.name, self._name)
@@ -83,19 +86,6 @@ class PerKey(Generic[V]):
                 f"{self._name} is a PerKey value, so {type(node).__name__} must be a sw.KeyedStep"
             ) from None
         return values
-
-
-class _Keyed(Protocol):
-    """The part of a KeyedStep that PerKey uses."""
-
-    name: str
-    _outbox: Any
-    _handed_out: dict[str, Any]
-    _values: dict[str, dict[Any, Any]] | None
-
-    @property
-    def key(self) -> Any:
-        """The key that is being processed."""
 
 
 def per_key_names(cls: type) -> list[str]:

@@ -22,7 +22,7 @@ from copy import deepcopy
 from functools import wraps
 from itertools import chain, islice
 from operator import is_
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal, TypeVar, cast
 
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.keyed.table import HasTables, Table
@@ -88,8 +88,7 @@ def at_once(work: Generator[None, None, T]) -> T:
         try:
             next(work)
         except StopIteration as done:
-            result: T = done.value
-            return result
+            return cast("T", done.value)
 
 
 def copy_data(value: Any) -> Any:

@@ -16,6 +16,7 @@ from collections.abc import Iterable, Sequence
 from math import inf
 from typing import Any
 
+from streamweave_lab.grouping import grouped
 from streamweave_lab.operators.keyed.dealing import Deal
 
 _Share = tuple[int, dict[Any, Any]]
@@ -27,10 +28,8 @@ def fixed_windows(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
 
     A window that only some shards have sent is in the result twice: as sent, and as not sent.
     """
-    parts: defaultdict[tuple[float, float, bool], list[_Share]] = defaultdict(list)
-    for _, windows in states:
-        for start, end, sent, item_count, panes in windows:
-            parts[start, end, sent].append((item_count, panes))
+    old_windows = (window for _, windows in states for window in windows)
+    parts = grouped(((start, end, sent), (item_count, panes)) for start, end, sent, item_count, panes in old_windows)
     windows_by_shard: dict[int, list[Any]] = {shard: [] for shard in deal.shards}
     for window in sorted(parts):
         for shard, share in _shares(parts[window], deal).items():

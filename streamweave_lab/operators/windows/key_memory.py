@@ -7,6 +7,7 @@ value})}`. A snapshot may lack the entry; then the memory starts empty.
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from math import inf
 from typing import Any, ClassVar
@@ -15,7 +16,7 @@ from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.table import KeyedTable
 
 
-class KeyMemory:
+class KeyMemory(ABC):
     """A value for each key, and one event time for all keys. The subclass says what they mean."""
 
     saved_as: ClassVar[str]
@@ -28,9 +29,9 @@ class KeyMemory:
         """The values by key, in a wrapper that tracks changes so that a checkpoint can write only those."""
 
     @staticmethod
+    @abstractmethod
     def combined_time(times: Sequence[float]) -> float:
         """Return the one `time` with which all new shards continue, given that of each old shard."""
-        raise NotImplementedError
 
     def snapshot(self) -> dict[str, Any]:
         """Return the entry for the snapshot of a Window, which the caller copies."""

@@ -13,6 +13,7 @@ it may pause, and `do_in_turns` spreads it over several turns of the node. Among
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
@@ -90,7 +91,7 @@ _CHUNK = 64
 """How many panes are sent before `holds` is updated, and how many objects are freed at a time."""
 
 
-class WindowState:
+class WindowState(ABC):
     """The open panes of one Window in one run. A pane has the accumulator of one key in one window.
 
     It is created when the run opens the node, and counts the items in open panes as `node.holds`.
@@ -181,53 +182,53 @@ class WindowState:
 
     # Each size of window defines these.
 
+    @abstractmethod
     def take(self, batch: Batch) -> None:
         """Put each item of a batch into its panes."""
-        raise NotImplementedError
 
-    def advanced(self, frontier: float) -> None:
+    def advanced(self, frontier: float) -> None:  # noqa: B027 - it is optional
         """Send the panes that are due at `frontier`."""
 
+    @abstractmethod
     def finished(self) -> None:
         """Send the panes that were not sent yet."""
-        raise NotImplementedError
 
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier to promise downstream."""
         return frontier
 
-    def woken(self, now: float) -> None:
+    def woken(self, now: float) -> None:  # noqa: B027 - it is optional
         """React to a wakeup, which may be one for early results."""
 
+    @abstractmethod
     def send_early(self) -> None:
         """Send the panes that are not due yet and have changed since the last call."""
-        raise NotImplementedError
 
     def is_empty(self) -> bool:
         """Return whether no window is open, so that a snapshot contains nothing that depends on `how` and `key`."""
         return False
 
+    @abstractmethod
     def open_panes(self) -> int:
         """Return about how many results `finished` would send. From any thread."""
-        raise NotImplementedError
 
+    @abstractmethod
     def tables(self) -> list[KeyedTable]:
         """Return the dicts of panes in the snapshot, as tables whose changed keys a checkpoint can write alone."""
-        raise NotImplementedError
 
+    @abstractmethod
     def state_views(self) -> Iterable[StateView]:
         """Return read-only views of the open panes, for display. From any thread."""
-        raise NotImplementedError
 
+    @abstractmethod
     def snapshot(self) -> Any:
         """Return the whole state as plain data and tables, which the caller copies."""
-        raise NotImplementedError
 
+    @abstractmethod
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
-        raise NotImplementedError
 
-    def keep_closed(self, promised: float) -> None:
+    def keep_closed(self, promised: float) -> None:  # noqa: B027 - it is optional
         """After a resume, keep the windows closed that ended by `promised`, the frontier promised downstream before."""
 
     # All sizes of windows use these.

@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from importlib.metadata import entry_points
-from typing import Any
+from typing import Any, cast
 from urllib.parse import urlsplit, urlunsplit
 
 import requests
@@ -184,8 +184,7 @@ def _session(environ: Mapping[str, str] = os.environ) -> requests.Session:
     if provider_name is None:
         return requests.Session()
     for entry_point in entry_points(group="opentelemetry_otlp_credential_provider", name=provider_name):
-        provided: requests.Session = entry_point.load()()
-        return provided
+        return cast("requests.Session", entry_point.load()())
     raise ConfigError("environment", (f"there is no credential provider {provider_name!r}; install its package",))
 
 

@@ -73,9 +73,8 @@ def judge(observed: Observations) -> Diagnosis:
 
 def _one_of_each(findings: Iterable[Finding]) -> list[Finding]:
     """Return one finding for each cause and node: the newest that is no hint, or else the newest hint."""
-    chosen: dict[tuple[Cause, str | None], Finding] = {}
-    for finding in sorted(findings, key=lambda each: (not each.is_hint, inf if each.until is None else each.until)):
-        chosen[finding.cause, finding.node] = finding  # the last one wins
+    ordered = sorted(findings, key=lambda each: (not each.is_hint, inf if each.until is None else each.until))
+    chosen = {(finding.cause, finding.node): finding for finding in ordered}  # the last one wins
     return list(chosen.values())
 
 

@@ -8,6 +8,7 @@ Read `processes.py` first.
 from __future__ import annotations
 
 from inspect import getdoc
+from typing import cast
 
 from streamweave_lab.runbooks.catalog import RUNBOOKS
 from streamweave_lab.runbooks.drill import FireDrill
@@ -25,5 +26,4 @@ async def start_drill(runbook: str, fault: str = "") -> FireDrill:
     name = fault or faults[0]
     (cause_fault,) = (getattr(module, name) for module in (flow, processes, stores, workers) if hasattr(module, name))
     print(f"The fault: {getdoc(cause_fault)}\n")
-    drill: FireDrill = await cause_fault()
-    return drill
+    return cast("FireDrill", await cause_fault())

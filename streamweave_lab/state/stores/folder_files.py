@@ -15,7 +15,7 @@ import shutil
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path, PurePosixPath
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 from uuid import uuid4
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -189,8 +189,7 @@ class RemoteFiles:
     def read(self, path: str) -> bytes | None:
         """Return the content of a file; None if there is none."""
         with suppress(FileNotFoundError), _as_os_error():
-            content: bytes = self._files.cat_file(str(self._base / path))
-            return content
+            return cast("bytes", self._files.cat_file(str(self._base / path)))
         return None
 
     def exists(self, path: str) -> bool:

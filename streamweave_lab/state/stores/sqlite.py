@@ -21,6 +21,7 @@ from os import PathLike
 from pathlib import Path
 from tempfile import gettempdir
 from threading import RLock
+from typing import cast
 from uuid import uuid4
 from weakref import WeakSet, finalize
 
@@ -219,8 +220,7 @@ def _graph_in_manifest(db: Database, number: int) -> str | None:
     manifest = as_bytes(text)
     if checksum(manifest) != digest:
         return None
-    graph: str = json.loads(manifest)["graph"]
-    return graph
+    return cast("str", json.loads(manifest)["graph"])
 
 
 # --- The file ---

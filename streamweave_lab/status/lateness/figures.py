@@ -15,6 +15,8 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
+from streamweave_lab.grouping import totals
+
 _MINUTE = 60
 _HOUR = 3600
 _DAY = 86_400
@@ -118,10 +120,9 @@ def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
     for each in sorted(shards, key=lambda each: (each.lag_changed_at is not None, each.lag_changed_at)):
         lags |= each.lags
     shards = [under_lags(each, lags) for each in shards]
-    counts = Counter[float]()
+    counts = totals(bucket for each in shards for bucket in each.counts)
     bounds_by_source: dict[str, set[float]] = {}
     for each in shards:
-        counts.update(dict(each.counts))
         for source, bounds in steps_by_source(each).items():
             bounds_by_source.setdefault(source, set()).update(bounds)
     samples = sorted((sample for each in shards for sample in each.samples), key=lambda sample: -sample.at)

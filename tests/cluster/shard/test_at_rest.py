@@ -21,7 +21,7 @@ from streamweave_lab.cluster.messages import Job, Orders, pack_job
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.pacing import changes, contention, idle, pacer
 from streamweave_lab.cluster.shard.tables import ShardLog
-from streamweave_lab.cluster.worker import _HostedJob
+from streamweave_lab.cluster.worker import HostedJob
 from streamweave_lab.connectors import ParquetFile
 from streamweave_lab.state.outages import ON_ANSWER
 from streamweave_lab.state.stores.database import TransactionalStore
@@ -88,7 +88,7 @@ async def until(condition: Callable[[], object]) -> None:
 
 class Worker:
     def __init__(self, job: Job) -> None:
-        self.host, self.log = _HostedJob(pack_job(job)), ShardLog(job.store, job.plan.graph.name)
+        self.host, self.log = HostedJob(pack_job(job)), ShardLog(job.store, job.plan.graph.name)
 
     def commits(self) -> list[int | None]:
         return [each.checkpoint for each in self.log.shards()]

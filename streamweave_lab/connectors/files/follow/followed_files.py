@@ -12,20 +12,17 @@ from __future__ import annotations
 import os
 import posixpath
 import stat
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple
+from pathlib import Path
+from typing import Any, NamedTuple
 
+from streamweave_lab.connector_base.splits.split import Split, Steps
 from streamweave_lab.connectors.files.byte_input import NOTHING_READ, Fingerprint, LocalInput
 from streamweave_lab.connectors.files.follow.rotated_names import age_order, log_of, uncompressed_name
+from streamweave_lab.connectors.files.read.text_file import TextFile
 from streamweave_lab.connectors.files.read.text_reader import state_at_last_sent
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-    from pathlib import Path
-
-    from streamweave_lab.connector_base.splits.split import Split, Steps
-    from streamweave_lab.connectors.files.read.text_file import TextFile
 
 FILES_PER_STEP = 32
 """How many files are handled before the event loop gets a turn."""

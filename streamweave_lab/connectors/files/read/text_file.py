@@ -12,20 +12,16 @@ parses again from there (the *replay*), and skips those items. "Version 1" is an
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Sequence
+from typing import Any
 
-from streamweave_lab.connectors.files.byte_input import NOTHING_READ, Checksum, Fingerprint
+from streamweave_lab.connector_base.splits.split import Steps
+from streamweave_lab.connectors.files.byte_input import NOTHING_READ, ByteInput, Checksum, Fingerprint
 from streamweave_lab.connectors.files.file_kinds import binary_format
+from streamweave_lab.connectors.files.input_size import FileSize
 from streamweave_lab.connectors.formats.line_format import LineFormat
+from streamweave_lab.connectors.formats.text_parser import TextParser
 from streamweave_lab.graph.on_columns import NeedsRows
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from streamweave_lab.connector_base.splits.split import Steps
-    from streamweave_lab.connectors.files.byte_input import ByteInput
-    from streamweave_lab.connectors.files.input_size import FileSize
-    from streamweave_lab.connectors.formats.text_parser import TextParser
 
 CHUNK_BYTES = 64 * 1024
 """How many bytes are read and parsed at a time."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from math import inf
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.tuning import Arguments
@@ -39,8 +39,8 @@ from streamweave_lab.status.losses import (
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.data_warnings import DataWarnings
     from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge
+    from streamweave_lab.engine.core.fusion import Chain
     from streamweave_lab.engine.core.runners.gate import TurnGate
-    from streamweave_lab.engine.core.runners.node import NodeRunner
 
 
 _FIRST_BATCH = 1
@@ -52,28 +52,6 @@ class NodeFailed(BaseException):
 
     def __init__(self, failure: Failure[Any]) -> None:
         self.failure = failure
-
-
-class Fused(Protocol):
-    """A chain of quick nodes that process a batch together in one turn. `fusion.Chain` implements this."""
-
-    members: list[NodeRunner]
-
-    @property
-    def running(self) -> object:
-        """Not None while one of their turns is under way."""
-
-    def take(self, channel: Channel, limit: int) -> int:
-        """Process a batch. Return how many items were taken; 0 while the nodes take their turns one by one."""
-
-    def ran(self, taken: int, seconds: float) -> None:
-        """Account for a turn."""
-
-    def share_out(self, taken: int, seconds: float) -> None:
-        """Divide the time of the last turns among the nodes."""
-
-    def at_work(self) -> NodeRunner:
-        """Return the node whose function is being called."""
 
 
 class RunnerBase:
@@ -234,7 +212,7 @@ class RunnerBase:
         """Whether `send` queues items behind `long_work`, so that they do not overtake its results."""
         self.process: Callable[[str, Batch], None] = node.on_batch
         """Gets each batch with the name of its port."""
-        self.chain: Fused | None = None
+        self.chain: Chain | None = None
         """The chain of which this is the first node."""
         self.gate: TurnGate | None = None
         """If set, the core calls its `step` instead of the runner's."""

@@ -10,18 +10,16 @@ The other marks say what would be lost with the node itself, because a later gra
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.engine.core.leftovers import held_by
+from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.snapshots.ownership import users_attributes
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import Node, role_of
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.port import In, Out
 from streamweave_lab.status.losses import Loss, losses_of_node, summed
-
-if TYPE_CHECKING:
-    from streamweave_lab.engine.core.runners.node import NodeRunner
 
 LOSSES = "losses"
 """The key of a list of `[place, cause, items]`. A place may be a node that the graph no longer has."""

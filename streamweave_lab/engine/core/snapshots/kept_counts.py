@@ -6,10 +6,10 @@ counters go on from there instead of from zero. The keys of the dictionaries her
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.grouping import totals
 from streamweave_lab.status.counters import sum_counts
 
 if TYPE_CHECKING:
@@ -41,10 +41,7 @@ def summed_counts(parts: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     total: dict[str, Any] = {name: sum(part.get(name, 0) for part in parts) for name in (*_NUMBERS, "partly_late")}
     for name in ("in", "out", "edges", "dropped_by"):
         total[name] = sum_counts(part.get(name, {}) for part in parts)
-    kinds = Counter[tuple[Any, ...]]()
-    for part in parts:
-        for *kind, count in part.get("error_kinds", ()):
-            kinds[tuple(kind)] += count
+    kinds = totals((tuple(kind), count) for part in parts for *kind, count in part.get("error_kinds", ()))
     return total | {"error_kinds": [[*kind, count] for kind, count in kinds.items()]}
 
 

@@ -16,22 +16,19 @@ from dataclasses import dataclass
 from dis import get_instructions
 from functools import partial
 from types import CodeType, FunctionType, MethodType
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.unread import FAILED
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.code.definitions import fingerprint_of_function
 from streamweave_lab.graph.code.instructions import PYTHON, closure_of, with_inner
 from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.showing import show
 from streamweave_lab.state.class_names import with_first_names
-
-if TYPE_CHECKING:
-    from streamweave_lab.engine.core.interfaces import NodeSnapshot
-    from streamweave_lab.graph.graph import Graph
-    from streamweave_lab.graph.node import Node
-
 
 MARK = "made_with"
 """The key of the descriptions in a snapshot's `marks`, and the name of the node's method."""

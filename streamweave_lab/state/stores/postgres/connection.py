@@ -12,7 +12,7 @@ from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from functools import partial
 from threading import Event, Lock, Thread
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 import psycopg
 from psycopg.pq import TransactionStatus
@@ -119,8 +119,7 @@ class Connection(psycopg.Connection[Any]):
                 if ready:
                     self._silent_since = SYSTEM_CLOCK.now()
         except StopIteration as end:
-            result: T = end.value
-            return result
+            return cast("T", end.value)
         finally:
             steps.close()
 

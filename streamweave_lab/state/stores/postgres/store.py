@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from copy import copy
+from dataclasses import dataclass
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.extras import needing
@@ -189,6 +190,7 @@ _INSPECT_TABLES = """SELECT ours.relnamespace::regnamespace::text, has_schema_pr
 """One row: our schema, whether the user may create in it, how many piece tables exist, and whether they are usable."""
 
 
+@dataclass(eq=False)
 class _PieceTables:
     """Whether a store can use the tables for pieces, which an older database lacks. Copies of a store share this.
 
@@ -196,10 +198,9 @@ class _PieceTables:
     may not use them, or may not create missing ones, states are stored whole.
     """
 
-    def __init__(self) -> None:
-        self.are_allowed = True
-        self.schema_to_create_in: str | None = None
-        """The schema of the other tables, if these are missing and this user may create them."""
+    are_allowed: bool = True
+    schema_to_create_in: str | None = None
+    """The schema of the other tables, if these are missing and this user may create them."""
 
     def __deepcopy__(self, _memo: object) -> _PieceTables:
         return self  # a copied session still calls `inspect` of this object

@@ -12,7 +12,7 @@ are removed last, so after a crash the rollback can be repeated.
 from __future__ import annotations
 
 from dataclasses import asdict
-from typing import Any
+from typing import Any, cast
 
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connector_base.lineage import GivenUp, TakenBack, writer_in
@@ -92,5 +92,4 @@ def _return_to(sink: FileSink, mark: dict[str, Any], *, keep: bool = False) -> i
 
 def _spools_of(sink: Any) -> Spools:
     """Return a new `Spools`. One cannot be reused, because it keeps the columns of the writer that it last served."""
-    spools: Spools = sink.destination().spools
-    return spools
+    return cast("Spools", sink.destination().spools)
