@@ -6,10 +6,10 @@ its row, its field, and an entry in the `counters` of its node's facts.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple, TypeVar
 
+from streamweave_lab.grouping import totals
 from streamweave_lab.showing import how_many
 
 Name = TypeVar("Name", bound=str)
@@ -68,7 +68,4 @@ COUNTERS = (*OF_ALL_NODES, *DECLARED)
 
 def sum_counts(counts: Iterable[Mapping[Name, int]]) -> dict[Name, int]:
     """Return the sum of each count by its name."""
-    total: Counter[Name] = Counter()
-    for each in counts:
-        total.update(each)
-    return dict(total)
+    return totals(pair for each in counts for pair in each.items())

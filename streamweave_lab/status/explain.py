@@ -94,8 +94,8 @@ class Explained:
         for each in self.explanations:
             yield each
             is_slow = each.question == "bottleneck" and each.facts.get("cause") == "slow node"
-            # A profile does not help if the node has another trouble, or the event loop is blocked.
-            if is_slow and "trouble" not in each.facts and not self.of("blocked"):
+            # A profile does not help if the node has another trouble or limit, or the event loop is blocked.
+            if is_slow and not {"trouble", "limited_by"} & each.facts.keys() and not self.of("blocked"):
                 hint = f"await run.profile({each.facts['node']!r}) finds the slow line while the run goes on"
                 yield Explanation("profile", hint)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import selectors
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sized
 from heapq import heappop, heappush
 from itertools import count
 from math import inf
@@ -53,6 +53,13 @@ def really_wait(seconds: float) -> None:
         loop._jumping.follow_real_clock(seconds)
 
 
+def really_sleep_during(calls: Sized) -> None:
+    """Have sleeps take real time while there are `calls`, once a socket was used. They may be a client's backoff."""
+    loop = asyncio._get_running_loop()
+    if isinstance(loop, VirtualLoop) and loop.serves_program:
+        loop._jumping.calls.append(calls)
+
+
 class _JumpingSelector(selectors.DefaultSelector):
     """Moves the clock when the loop would sleep."""
 
@@ -60,6 +67,8 @@ class _JumpingSelector(selectors.DefaultSelector):
         super().__init__()
         self._clock = clock
         self._real_waits = real_waits
+        self.calls: list[Sized] = []
+        self._has_watched_files = False
         self._real_until = -inf
         self._ahead = 0.0
         """Until the virtual time `_real_until`, the clock stays so many seconds ahead of the real one."""
@@ -73,6 +82,8 @@ class _JumpingSelector(selectors.DefaultSelector):
 
     def select(self, timeout: float | None = None) -> Any:
         """Return the files that are ready. The loop passes the seconds until its next timer, or None without one."""
+        watches_files = len(self.get_map()) > 1  # the loop always watches one socket of its own
+        self._has_watched_files |= watches_files
         if (now := self._clock.now()) < self._real_until:
             until = self._real_until if timeout is None else min(self._real_until, now + timeout)
             ready = self._wait(until - self._ahead) or super().select(0)
@@ -83,8 +94,8 @@ class _JumpingSelector(selectors.DefaultSelector):
         if timeout <= 0:
             return super().select(0)
         # Ask before polling the files. In the other order, a thread that answers and ends in between would be missed.
-        watches_files = len(self.get_map()) > 1  # the loop always watches one socket of its own
-        must_really_wait = self._real_waits.exist(watches_files=watches_files)
+        is_calling = self._has_watched_files and any(self.calls)
+        must_really_wait = is_calling or self._real_waits.exist(watches_files=watches_files)
         if ready := super().select(0):
             return ready
         if must_really_wait:

@@ -50,7 +50,7 @@ ARITHMETIC: dict[str, Operator] = {
 BITS: dict[str, Operator] = {"&": operator.and_, "|": operator.or_}
 
 _NUMBERS = (float, int)
-_TEXT_REMEDY = f"; one side is text, so change the constant, or {GIVE_TYPES}"
+_TEXT_REMEDY = f"; one side is text, so change the constant, or {GIVE_TYPES}; .cast(datetime) reads ISO times"
 
 
 def function_of(expression: Expression, *, settle: bool = True) -> Function:

@@ -59,7 +59,8 @@ def from_iso(text: str) -> datetime:
     if not is_number:  # Python would take some numbers for a date and an hour
         with suppress(ValueError):
             return datetime.fromisoformat(text.strip())
-    remedy = "return float(…) of it" if is_number else "parse it in a function, as with datetime.strptime"
+    parse = "parse it in a function, as with datetime.strptime, or with the date_format= of a SetTime"
+    remedy = "return float(…) of it" if is_number else parse
     raise ValueError(f'the event time {show(text, 80)} is not ISO text such as "2024-03-01T12:00:00"; {remedy}')
 
 

@@ -43,7 +43,7 @@ class Call(Step[I_contra, O_co], Attempting):
     and that wait takes the place of `delay`.
 
     An attempt that takes more than `timeout` fails with a CallTimeoutError. A coroutine is cancelled; a thread cannot
-    be, and is abandoned. A node abandons at most 100 calls; the next one hangs.
+    be, so it is abandoned, and no longer counts for `concurrency`. A node abandons at most 100 calls; the next hangs.
 
     `run.tune` changes `concurrency`, `rate`, `timeout` and the size of a `batch`. A resume repeats the calls whose
     results had not left the node.

@@ -106,6 +106,8 @@ def bottleneck(status: Status) -> Explanation:
         facts |= {"edge": name, "waiting": _edge(status, name).sender, **edge_facts(status, name)}
         if node.held and facts["queued"] >= facts["capacity"]:
             text += f"; {node.name} itself holds {node.held:,}"
+    if node.limited_by is not None:
+        facts["limited_by"] = node.limited_by
     if (trouble := trouble_of(node)) is not None:
         if not node.is_away:  # the sentence of the Status says that already
             text += f"; {trouble.text}"

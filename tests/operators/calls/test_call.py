@@ -1,6 +1,7 @@
 """Call keeps order, event times and its rate, whatever its service does."""
 
 import asyncio
+import socket
 import threading
 import time
 from bisect import bisect_left
@@ -319,6 +320,7 @@ def test_a_wrong_number_of_results_fails_the_batch_without_another_attempt(answe
     assert [each.item for each in run["bad"].items] == [5, 6]
     assert f"call got a batch of 2 items and returned {words}; return a list" in str(run["bad"].items[0].error)
     assert run.status().node("call").failed_attempts == 1
+    assert "batch of 2 items" in run["bad"].items[0].error.__notes__[0]
 
 
 # --- Threads ---
@@ -443,3 +445,28 @@ def test_a_drain_is_quick_after_the_rate_was_lowered_far():
         return await run.drain()
 
     assert run_virtual(main()).seconds < 8
+
+
+def test_without_a_rate_the_bursts_after_retry_after_use_up_the_attempts_of_no_item():
+    def limit(*_):
+        second = int(asyncio.get_running_loop().time())
+        taken[second] += 1
+        return taken[second] > 5 and busy(retry_after=1)
+
+    taken, dice = Counter(), Random(1)
+    service = Service(lambda: dice.uniform(0.01, 0.02), limit)
+    assert ended(job(service.ask, range(300), concurrency=16, attempts=5))["out"].items == [*range(300)]
+
+
+def test_run_to_end_does_not_skip_the_backoff_of_a_function_that_uses_a_socket():
+    async def ask(_):
+        ours, theirs = socket.socketpair()
+        with theirs:
+            _, writer = await asyncio.open_connection(sock=ours)
+            writer.close()
+            await writer.wait_closed()
+        began = time.monotonic()
+        await asyncio.sleep(0.05)
+        return time.monotonic() - began
+
+    assert job(ask, [1]).run_to_end()["out"].items[0] > 0.04

@@ -21,7 +21,7 @@ from streamweave_lab.engine.core.runners.async_node import _Slot
 from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_by
 from streamweave_lab.engine.core.runners.calls.overtaking import OvertakingRunner
 from streamweave_lab.engine.core.runners.node import _TICK
-from streamweave_lab.engine.starting.virtual_time import really_wait
+from streamweave_lab.engine.starting.virtual_time import really_sleep_during, really_wait
 from streamweave_lab.operators.calls.call import Call
 from streamweave_lab.operators.calls.pace import Pace
 from streamweave_lab.showing import duration
@@ -61,12 +61,15 @@ class CallRunner(OvertakingRunner):
         self._queued: deque[_Slot] = deque()
         self._begun: dict[_Attempt, None] = {}
         """The attempts that the workers have, the oldest first."""
+        really_sleep_during(self._begun)
         self._resting: list[tuple[float, int, _Attempt]] = []
         """A heap of further attempts, each after its time and a serial number."""
         self._unfinished = 0
         self._pace: Pace | None = None
         self._away_until = -inf
         """The time that a server's Retry-After has named."""
+        self._dared = inf
+        """The most calls at once. After a Retry-After it begins at 1, or the same burst would be refused again."""
         self._last_retry = -inf
         self._full_at = self._paced_until = -inf
         """When all workers last had a call, and when a free one last waited for the rate."""
@@ -126,11 +129,13 @@ class CallRunner(OvertakingRunner):
         if self.is_cancelled:
             return None
         if now < self._away_until:
-            return "it waits for its server's Retry-After"
+            return f"it waits {duration(ceil(self._away_until - now))} for its server's Retry-After"
+        if 2 * len(self._resting) * self.items_in_a_call > self._unfinished:
+            return "it waits to try failed calls again"
         has_only_waited_for_rate = self._full_at < now - _LATELY_SECONDS < self._paced_until
         if (pace := self._pace) is not None and (has_only_waited_for_rate or pace.is_reached(now)):
             return f"its rate of {rate_text(pace.rate)} is the limit"
-        return "it waits to try failed calls again" if self._resting and not self._begun else None
+        return None
 
     def items_by_stage(self) -> dict[str, list[Any]]:
         """Return the items in the node, by what they wait for."""
@@ -179,11 +184,11 @@ class CallRunner(OvertakingRunner):
         """Give the free workers the attempts that are due, and set the timer for the next one."""
         self._cancel_timer()
         core = self.core
-        while (self._queued or self._resting) and len(self._begun) < self.slot_count:
+        self.is_stuck = self._seconds_to_wait(core.clock.now()) > _LONG_WAIT_SECONDS
+        while (self._queued or self._resting) and len(self._begun) < min(self.slot_count, self._dared):
             if core.paused or self.is_cancelled:
                 return
             now = core.clock.now()
-            self.is_stuck = self._seconds_to_wait(now) > _LONG_WAIT_SECONDS
             if core.suspension is not None and self._overtaking() is core.suspension:
                 return
             retry_due = self._resting[0][0] if self._resting else inf
@@ -203,7 +208,7 @@ class CallRunner(OvertakingRunner):
     def _seconds_to_wait(self, now: float) -> float:
         """Return for how long the last item must wait at least, for the server, for its retry or for the rate."""
         seconds = max(self._away_until, self._last_retry) - now
-        if self._pace is None:
+        if self._pace is None or not self._queued:
             return seconds
         calls = (len(self._queued) + self.ins[0].queued) / self.items_in_a_call
         return max(seconds, calls * self._pace.interval)
@@ -251,6 +256,8 @@ class CallRunner(OvertakingRunner):
         if len(self._begun) >= self.slot_count and self._pace is not None:
             self._full_at = self.core.clock.now()
         del self._begun[attempt]
+        if self.core.clock.now() + _TICK >= self._away_until:
+            self._dared += 1
         if attempt.error is None or not self._try_later(attempt):
             self._unfinished -= len(attempt.members)
             for slot, result in zip_longest(attempt.members, attempt.result or ()):
@@ -267,10 +274,14 @@ class CallRunner(OvertakingRunner):
         if asked > _LONG_WAIT_SECONDS and now >= self._away_until:
             message = f"{self.node.name} makes no call for {duration(asked)}, as its server's Retry-After asks"
             self.tell("node.retrying", message, "warning")
-        self._away_until = max(self._away_until, now + asked)
+        if asked:
+            self._away_until = max(self._away_until, now + asked)
+            self._dared = 1
         wait = self.node._wait_after(failed.error, failed.number)
         really_wait(max(asked, wait or 0.0))
         if wait is None:
+            if len(failed.members) > 1:
+                failed.error.add_note(f"The call had a batch of {len(failed.members):,} items; any may be the cause.")
             return False
         due = now + (asked or wait)
         self._last_retry = max(self._last_retry, due)
