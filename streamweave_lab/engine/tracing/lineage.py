@@ -303,17 +303,18 @@ class _RecentRows(Lineage):
     def _roll_one(self, until: float, done: list[Any]) -> Any:
         node = self.node
         first: Any = min((rows[0] for rows in (node._in_line, node._overtaken) if rows), default=(None,) * 5)
-        _, number, key, _, values = first
-        if key not in node._frames:  # it is new, or has expired
+        _, number, key, _, _ = first
+        seen_before = getattr(node._frames.get(key), "seen", None)
+        if seen_before is None:  # the key is new, or has expired
             self._by_key[key] = []
         has_more = self._roll_some(until, done)
         frame = node._frames.get(key)
-        if frame and frame.newer and frame.newer[-1][1] is values:  # the first waiting row was added
+        if frame and frame.newer and frame.seen is not seen_before:  # the first waiting row was added
             earlier = self._by_key[key]
             self._steps[number] += tuple(earlier[-n] for n in node._steps_back if 0 < n <= len(earlier))
             earlier.append(self._steps[number][0])
         for _, number, key, *_ in done:
-            in_frame = () if all(node._steps_back) else self._by_key[key][-node._frames[key].size :]
+            in_frame = () if all(node._steps_back) else self._by_key[key][-node._functions.size(node._frames[key]) :]
             self.recording.count_links(node.name, len(in_frame))
             self.present = tuple(dict.fromkeys((*in_frame, *self._steps[number])))
         return has_more

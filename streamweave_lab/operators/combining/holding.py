@@ -107,7 +107,11 @@ class HoldingNode(Node):
         return start
 
     def _on_time(self, batch: Batch, watermarks: Sequence[float] = ()) -> Iterator[tuple[Any, float]]:
-        """Return the items to accept, with their event times.
+        """Return the items that `_sort_out_late` accepts, each with its event time, for a loop that can stop."""
+        return with_times(self, *self._sort_out_late(batch, watermarks))
+
+    def _sort_out_late(self, batch: Batch, watermarks: Sequence[float]) -> tuple[list[Any], list[float]]:
+        """Return the items to accept, and their event times.
 
         Late items leave by `late`, and those without a usable event time by `error`. `watermarks` has the one before
         each item, if sources do not cut their batches for this node.
@@ -116,7 +120,7 @@ class HoldingNode(Node):
         times = batch.times
         reached = self._reached
         if times is not None and _are_all_on_time(reached, times) and not any(map(lt, times, watermarks)):
-            return with_times(self, items, times)
+            return items, times
         on_time: list[Any] = []
         their_times: list[float] = []
         late: list[tuple[Any, float]] = []
@@ -133,7 +137,7 @@ class HoldingNode(Node):
         if late:
             # The run counts these items, and sends them to the port `late`.
             self._outbox_for("late").late([item for item, _ in late], [time for _, time in late])
-        return with_times(self, on_time, their_times)
+        return on_time, their_times
 
     def _reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
         """Send an item to the port `error`. This works even if a user's subclass has a port called `reject`."""

@@ -14,84 +14,88 @@ The functions for a row are generated as source, with variables for each fold, b
 from __future__ import annotations
 
 from bisect import bisect_left, insort
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from functools import partial, reduce
+from itertools import repeat
+from math import isnan
 from typing import Any, NamedTuple
 
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
 from streamweave_lab.operators.windows.folds.quantiles import SortedValues
-from streamweave_lab.operators.windows.folds.several import Aggregates, compiled, listed
+from streamweave_lab.operators.windows.folds.several import Aggregates, compiled, identity, listed
 from streamweave_lab.operators.windows.slices.merging import merge_source, merges_slices
 
 Values = tuple[Any, ...]
 """One member for each fold."""
 
 # The bodies of the generated functions. {v} is the values of a row, and {s} what the frame has seen. {a} and {b} are an
-# earlier and a later accumulator of each fold that merges, and {merged} is their merge.
+# earlier and a later accumulator of each fold that merges. The stacks have {width} members for each row.
 _ADD = """
-older, newer = frame.older, frame.newer
-if frame.back is None and newer:
+older, newer, back = frame.older, frame.newer, frame.back
+if back is None and newer:
     return None
-if older and older[-1][0] < start:
-    {v} = older.pop()[1]
+if older and older[-1] < start:
     {remove}
-if older[-1][0] < start if older else newer and newer[0][0] < start:
+    del older[-{width}:]
+if older[-1] < start if older else newer and newer[{width} - 1] < start:
     return None
 {v} = values
-{b} = {own}
+({b}) = ({own})
 if newer:
-    {a} = frame.back
-    {b} = {merged}
-back = {b}
+    ({a}) = back
+    ({b}) = ({merged})
+back = ({b})
 if older:
-    {a} = older[-1][2]
-    {b} = {merged}
+    ({a}) = ({on_top})
+    ({b}) = ({merged})
 {s} = frame.seen
 frame.seen = seen = {seen}
 frame.back = back
-newer.append((place, values))
 frame.place = place
+newer += {in_bags} {own} place,
 return seen
 """
 _TURN_OVER = """
-older, newer = frame.older, frame.newer
+older, newer, moved = frame.older, frame.newer, []
+if older:
+    ({b}) = ({on_top})
+members = reversed(newer[-most * {width} :])
+for place, {backwards} in zip(*[members] * {width}):
+    if moved or older:
+        ({a}) = ({merged})
+    ({b}) = ({a})
+    moved += {in_bags} {a} place,
+older += moved
+del newer[-len(moved) :]
 frame.back = None
-for place, values in newer[: -most - 1 : -1]:
-    {v} = values
-    {a} = {own}
-    if older:
-        {b} = older[-1][2]
-        {a} = {merged}
-    older.append((place, values, {a}))
-    newer.pop()
 """
 
-_OF_FLOAT = {"mean": "(1, v)", "sum": "v", "min": "v", "max": "v", "std": "(1, v, v - v, v - v)"}
-"""Source for the accumulator of one float `v`, which saves two calls."""
+_MERGE_OF_MEANS = "a{n} + b{n} if type(a{n}) is type(b{n}) is complex else merge{n}(a{n}, b{n})"
+_OF_FLOAT = {"mean": "x + 1j", "sum": "x", "min": "x", "max": "x", "std": "(1, x, x - x, x - x)"}
+"""Source for the accumulator of one float `x`, which saves two calls."""
 
 
 @dataclass(slots=True)
 class Frame:
-    """The recent rows of one key. The *place* of a row is its number, or its event time in microseconds."""
+    """The recent rows of one key. The *place* of a row is its number, or its event time in microseconds.
+
+    For each row, a stack has its values for the bags, its accumulators, and its place. They follow each other in one
+    flat list, because a tuple for each row would take much more memory and time.
+    """
 
     seen: Values
     """The accumulator or the bag of each fold, for all rows."""
-    older: list[tuple[int, Values, Values]]
-    """The place, the values and the merge of each row. The oldest is last."""
-    newer: list[tuple[int, Values]]
-    """The place and the values of each row. The newest is last."""
+    older: list[Any]
+    """The oldest row is last."""
+    newer: list[Any]
+    """The newest row is last."""
     back: Values | None = None
     """The merge of `newer`; None while that is being turned over."""
     place: int = 0
     """The place of the newest row."""
-
-    @property
-    def size(self) -> int:
-        """The number of rows."""
-        return len(self.older) + len(self.newer)
 
     def saved(self) -> tuple[Any, ...]:
         """Return the arguments that make this frame again."""
@@ -102,38 +106,56 @@ class FrameFunctions:
     """What some folds do with frames."""
 
     def __init__(self, folds: Aggregates) -> None:
-        self.folds = dict(folds)
+        self.folds = {name: _packed_mean(fold) if fold.name == "mean" else fold for name, fold in folds.items()}
         """The folds, each with a `result` that takes its member of `Frame.seen`."""
-        names: dict[str, Any] = {}
+        names: dict[str, Any] = {"column_of": column_of}
+        inputs: dict[object, int] = {}  # for each different value that is read: the first fold that reads it
         merges: dict[int, str] = {}
+        bags: list[int] = []
         sources: list[_Sources] = []
-        for n, (name, fold) in enumerate(folds.items()):
-            if (merge := _merge_of(fold)) is not None:
-                names |= {f"fold{n}": fold, f"of{n}": fold.of, f"merge{n}": merge}
-                merges[n] = merge_source(n, fold)
-                sources.append(_Sources("None", _accumulator_source(n, fold), f"b{n}"))
+        for n, (name, fold) in enumerate(self.folds.items()):
+            merge = _merge_of(fold)
+            names |= {f"fold{n}": fold, f"of{n}": fold.of, f"merge{n}": merge}
+            value = f"x{inputs.setdefault(identity(fold.of), n)}" if _is_read_first(fold) else ""
+            if merge is not None:
+                merges[n] = _MERGE_OF_MEANS.format(n=n) if fold.name == "mean" else merge_source(n, fold)
+                sources.append(_Sources(f"fold{n}.initial", _accumulator_source(n, fold, value), f"b{n}"))
             elif fold.name == "previous":  # it looks beyond the frame, so nothing is removed
-                names |= {f"fold{n}": fold, f"of{n}": fold.of}
-                sources.append(_Sources(f"fold{n}.initial", f"of{n}(item)", f"s{n}[1:] + (v{n},)"))
+                shifted = f"(s{n}[1], v{n})" if len(fold.initial) == 2 else f"s{n}[1:] + (v{n},)"
+                sources.append(_Sources(f"fold{n}.initial", value, shifted))
             else:
+                bags.append(n)
                 bag = names[f"bag{n}"] = _bag_of(fold)
                 self.folds[name] = replace(fold, result=bag.result)
-                put, remove = f"bag{n}.put(s{n}, v{n}) or s{n}", f"bag{n}.remove(frame.seen[{n}], v{n})"
-                sources.append(_Sources(f"bag{n}.kind()", f"bag{n}.read(item)", put, remove))
+                sources.append(_Sources(f"bag{n}.kind()", f"bag{n}.read(item)", f"bag{n}.put(s{n}, v{n}) or s{n}"))
+        self._width = len(bags) + len(merges) + 1
+        on_top = {n: f"older[{index - self._width}]" for index, n in enumerate([*bags, *merges])}
         blanks = {
+            "width": self._width,
             "v": listed("v", len(folds)),
             "s": listed("s", len(folds)),
-            "a": _tuple_source([f"a{n}" for n in merges]),
-            "b": _tuple_source([f"b{n}" for n in merges]),
-            "own": _tuple_source([f"v{n}" for n in merges]),
-            "merged": _tuple_source([*merges.values()]),
-            "seen": _tuple_source([each.seen for each in sources]),
-            "remove": "; ".join(each.remove for each in sources if each.remove),
+            "a": _with_commas(f"a{n}" for n in merges),
+            "b": _with_commas(f"b{n}" for n in merges),
+            "own": _with_commas(f"v{n}" for n in merges),
+            "in_bags": _with_commas(f"v{n}" for n in bags),
+            "backwards": _with_commas(f"v{n}" if n in bags else f"a{n}" for n in reversed(on_top)),
+            "on_top": _with_commas(on_top[n] for n in merges),
+            "merged": _with_commas(merges.values()),
+            "seen": _with_commas(each.seen for each in sources),
+            "remove": "; ".join(f"bag{n}.remove(frame.seen[{n}], {on_top[n]})" for n in bags),
         }
-        self.nothing_seen = compiled("", [f"return {_tuple_source([each.empty for each in sources])}"], names)
+        self.nothing_seen = compiled("", [f"return {_with_commas(each.empty for each in sources)}"], names)
         """Returns the `seen` of a new frame."""
-        self.read = compiled("item", [f"return {_tuple_source([each.value for each in sources])}"], names)
+        values = _with_commas(each.value for each in sources)
+        reading = [f"x{n} = of{n}(item)" for n in inputs.values()]
+        self.read = compiled("item", [*reading, f"return {values}"], names)
         """Returns the values of an item. It raises if a fold refuses the item."""
+        variables = _with_commas(f"x{n}" for n in inputs.values())
+        columns = _with_commas(f"column_of(of{n}, items)" for n in inputs.values())
+        self.read_all = compiled(
+            "items", [f"return [({values}) for item, {variables} in zip(items, {columns})]"], names
+        )
+        """Does the same for a list of dicts."""
         self.add = compiled("frame, start, place, values", _ADD.format_map(blanks).splitlines(), names)
         """Removes a row before the place `start`, adds one, and returns `seen`. If it raises, it has added nothing.
 
@@ -143,6 +165,10 @@ class FrameFunctions:
         self.turn_over = compiled("frame, most", _TURN_OVER.format_map(blanks).splitlines(), names)
         """Moves at `most` so many rows from `newer` to `older`. Call it until `newer` is empty."""
 
+    def size(self, frame: Frame) -> int:
+        """Return how many rows a frame has."""
+        return (len(frame.older) + len(frame.newer)) // self._width
+
 
 class _Sources(NamedTuple):
     """The source for one fold: its `seen` in a new frame, its value of an item, and its `seen` with that value."""
@@ -150,19 +176,52 @@ class _Sources(NamedTuple):
     empty: str
     value: str
     seen: str
-    remove: str = ""
 
 
-def _tuple_source(members: list[str]) -> str:
-    return f"({''.join(f'{member}, ' for member in members)})"
+def _with_commas(members: Iterable[str]) -> str:
+    return "".join(f"{member}, " for member in members)
 
 
-def _accumulator_source(n: int, fold: Fold[Any, Any]) -> str:
-    """Return the source for the accumulator of `item` alone."""
+def _packed_mean(mean: Any) -> Fold[Any, Any]:
+    """Return a mean that keeps a float total and its count as `complex(total, count)`, which one addition merges."""
+
+    def packed(pair: tuple[int, Any]) -> Any:
+        return complex(pair[1], pair[0]) if type(pair[1]) is float else pair
+
+    def unpacked(kept: Any) -> Any:
+        return (int(kept.imag), kept.real) if type(kept) is complex else kept
+
+    packing: Fold[Any, Any] = replace(
+        mean,
+        step=lambda initial, item: packed(mean.step(initial, item)),
+        merge=lambda one, other: packed(mean.merge(unpacked(one), unpacked(other))),
+        result=lambda kept: kept.real / kept.imag if type(kept) is complex and kept else mean.result(unpacked(kept)),
+    )
+    return packing
+
+
+def column_of(read: Callable[[Any], Any], rows: list[dict[str, Any]]) -> list[Any]:
+    """Return `read(row)` for each row. A field with only numbers or only plain texts needs no calls."""
+    expression = expression_of(read)
+    if expression is not None and expression.symbol == "field":
+        values = list(map(dict.get, rows, repeat(expression.operands[0])))
+        kinds = set(map(type, values))
+        are_numbers = kinds <= {float, int} and not isnan(sum(values))
+        if are_numbers or (kinds == {str} and expression._meaning is None):  # a cell of a CSV file may mean a number
+            read(rows[0])  # it notes that the field exists
+            return values
+    return [read(row) for row in rows]
+
+
+def _is_read_first(fold: Fold[Any, Any]) -> bool:
+    """Return whether the generated source calls `fold.of` itself."""
+    return fold.name == "previous" or (fold.name in _OF_FLOAT and expression_of(fold.of) is not None)
+
+
+def _accumulator_source(n: int, fold: Fold[Any, Any], value: str) -> str:
+    """Return the source for the accumulator of `item` alone. `value` is the variable with its value, if any."""
     step = f"fold{n}.step(fold{n}.initial, item)"
-    if fold.name in _OF_FLOAT and expression_of(fold.of) is not None:
-        return f"{_OF_FLOAT[fold.name]} if type(v := of{n}(item)) is float else {step}"
-    return step
+    return f"{_OF_FLOAT[fold.name].replace('x', value)} if type({value}) is float else {step}" if value else step
 
 
 def _merge_of(fold: Any) -> Callable[[Any, Any], Any] | None:

@@ -16,20 +16,21 @@ from __future__ import annotations
 import sys
 from collections import deque
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from heapq import heappop, heappush
-from itertools import repeat
+from itertools import count, repeat
 from math import inf
 from operator import itemgetter
 from typing import Any, SupportsIndex
 
 from streamweave_lab.durations import Duration, seconds_above_zero, seconds_if_duration
 from streamweave_lab.errors import GraphError, HoldFullError
-from streamweave_lab.graph.batch import Batch, watermarks_of
+from streamweave_lab.graph.batch import Batch, plain_times, watermarks_of
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, live_picker, picker
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings
 from streamweave_lab.graph.fields.uses import Use
-from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of
+from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns
@@ -40,7 +41,7 @@ from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.reshaping.base import Row, row_of
-from streamweave_lab.operators.rolling.frames import Frame, FrameFunctions, Values
+from streamweave_lab.operators.rolling.frames import Frame, FrameFunctions, Values, column_of
 from streamweave_lab.operators.values.copies import copy_state, returns_copy
 from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
 from streamweave_lab.operators.windows.folds.reads import reads_of
@@ -133,6 +134,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         self._set_key_expiry(expire_after)
         self._advance_every(every, hold)
         self.judges_rows = hold >= _HOLD  # then whole batches wait for one watermark, which a small hold cannot take
+        self._reads_by_name = not Rolling.__streamweave_facts__(self).functions
         self._rows_at_once = 1 if any(map(is_users_fold, aggregates.values())) else _ROWS_AT_ONCE
 
     def __streamweave_facts__(self) -> Facts:
@@ -190,18 +192,18 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         """The last arrival number."""
         self._most_frames = _FEW_KEYS
         """With more frames than this, the old ones are looked for."""
-        self._row_maker = self._layout.maker(copy=None)
+        self._row_maker = self._layout.maker(copy=None, fills=True)
         self._row_maker.read_with(self._fold)
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Read the items, and let them wait for the frontier if they have event times."""
         self._row_maker.learn(batch.items)
         if batch.times is None and not self._is_by_time:
-            self._hold_back(zip(each_item(self, batch.items, None), repeat(-inf)), room=inf)
+            self._hold_back(batch.items, None)
             self._advance_to(_BEFORE_ALL_TIMES)
         else:
             watermarks = watermarks_of(batch.times or ()) if self._outbox_for("on_batch").rows_behind else ()
-            self._hold_back(self._on_time(batch, watermarks), room=self._hold - self.holds)
+            self._hold_back(*self._sort_out_late(batch, watermarks))
 
     def advanced(self, frontier: float) -> None:
         """Send the rows that the frontier has passed."""
@@ -216,28 +218,46 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         """Send the rows that still wait."""
         self._advance_to(inf)
 
-    def _hold_back(self, timed_items: Iterator[tuple[Any, float]], room: float) -> None:
-        key_of, read = self._key or no_key, self._functions.read
-        frames, in_line, number = self._frames, self._in_line, self._arrived
-        full_at_number = number + room
-        for item, time in timed_items:
-            try:
-                if number >= full_at_number:
-                    raise HoldFullError(self.name, self._hold, WAITING)
-                if (key := key_of(item)) not in frames:
-                    check_key(key)
-                row = item.copy() if type(item) is dict else row_of(item)
-                entry = getattr(time, "plain", time), number + 1, key, row, read(item)
-            except item_failure() as error:
-                self._reject(item, error, time if time > -inf else None)
-                continue
-            number += 1
-            if in_line and time < in_line[-1][0]:
+    def _hold_back(self, items: list[Any], times: list[float] | None) -> None:
+        """Read the items, and put them among the rows that wait."""
+        room = inf if times is None else self._hold - self.holds
+        entries = self._read_at_once(items, times, room) or self._read_each(items, times, room)
+        self._arrived += len(entries)
+        self.holds += len(entries)
+        in_line = self._in_line
+        latest = in_line[-1][0] if in_line else -inf
+        for entry in entries:
+            if entry[0] < latest:
                 heappush(self._overtaken, entry)
             else:
+                latest = entry[0]
                 in_line.append(entry)
-        self.holds += number - self._arrived
-        self._arrived = number
+
+    def _read_at_once(self, items: list[Any], times: list[float] | None, room: float) -> list[Entry]:
+        """Do quickly what `_read_each` does, if no function of the user's gets an item and none is refused; else []."""
+        if self._reads_by_name and len(items) <= room and set(map(type, items)) == {dict}:
+            with suppress(Exception):
+                keys = column_of(self._key or no_key, items)
+                set(keys)  # raises if one cannot be a key
+                columns = count(self._arrived + 1), keys, map(dict.copy, items), self._functions.read_all(items)
+                return list(zip(plain_times(times) if times else repeat(-inf), *columns, strict=False))
+        return []
+
+    def _read_each(self, items: list[Any], times: list[float] | None, room: float) -> list[Entry]:
+        """Return the entries of at most `room` items, and reject the others."""
+        key_of, read = self._key or no_key, self._functions.read
+        entries: list[Entry] = []
+        for item, time in with_times(self, items, times):
+            try:
+                if len(entries) >= room:
+                    raise HoldFullError(self.name, self._hold, WAITING)
+                if (key := key_of(item)) not in self._frames:
+                    check_key(key)
+                plain = -inf if time is None else getattr(time, "plain", time)
+                entries.append((plain, self._arrived + len(entries) + 1, key, row_of(item), read(item)))
+            except item_failure() as error:
+                self._reject(item, error, time)
+        return entries
 
     def _advance_to(self, reached: float) -> None:
         do_in_turns(self, self._rolling(max(reached, _BEFORE_ALL_TIMES)))
@@ -260,7 +280,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         This runs for each row, so it is one loop with few calls.
         """
         frames, in_line, overtaken, added = self._frames, self._in_line, self._overtaken, self._added
-        add, make_cells, is_by_time, reach = self._functions.add, self._row_maker.make, self._is_by_time, self._reach
+        add, fill, is_by_time, reach = self._functions.add, self._row_maker.make, self._is_by_time, self._reach
         touch = self._key_table.toucher()
         for _ in range(self._rows_at_once):
             if added and not (is_by_time and self._next_time() == added[0][0][0]):  # no further peer follows
@@ -292,7 +312,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
                     added.append((entry, seen))
                     continue
             try:
-                entry[3].update(make_cells(None, seen))
+                fill(entry[3], seen)
                 done.append(entry)
             except item_failure() as error:
                 if self._stops_for(entry, error):
@@ -324,12 +344,12 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         return tuple([own if n else now for n, own, now in zip(self._steps_back, seen, frame.seen, strict=True)])
 
     def _send_rows(self, done: list[Entry]) -> None:
-        times, _, keys, rows, _ = map(list, zip(*done, strict=True))
         if self._key_expiry:
-            for key in dict.fromkeys(keys):
+            for key in dict.fromkeys(map(itemgetter(2), done)):
                 self._key_expiry.touch(key)
-        self.holds -= len(rows)
-        self.send("out", rows, times if times[0] > -inf else None)
+        self.holds -= len(done)
+        times = [entry[0] for entry in done] if done[0][0] > -inf else None
+        self.send("out", [entry[3] for entry in done], times)
 
     def _stops_for(self, entry: Entry, error: BaseException) -> bool:
         """Reject a row that has waited. If that would fail the run, return True instead: the row must stay."""
@@ -410,7 +430,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
 
     def _describe_stored(self, stored: Frame) -> Held:
         """Describe a frame by the aggregates of its newest row, for users who inspect the state."""
-        return so_far(self._fold, stored.seen)._replace(items=stored.size)
+        return so_far(self._fold, stored.seen)._replace(items=self._functions.size(stored))
 
     def _waits_without_key(self) -> int:
         return self.holds

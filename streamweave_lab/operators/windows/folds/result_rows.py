@@ -80,8 +80,11 @@ class RowLayout:
                 if column.startswith(f"{name}_"):
                     raise _clash(owner, column, origin, f"a field of the item {show(name, 80)}")
 
-    def maker(self, *, copy: Callable[[Any], Any] | None, zone: tzinfo = UTC) -> RowMaker:
-        """Return what makes the rows of one run. `copy`, if given, copies the values that may change later."""
+    def maker(self, *, copy: Callable[[Any], Any] | None, zone: tzinfo = UTC, fills: bool = False) -> RowMaker:
+        """Return what makes the rows of one run. `copy`, if given, copies the values that may change later.
+
+        With `fills`, its function is `make(row, accumulator)`, and puts the columns into that row.
+        """
         moment = lru_cache(maxsize=64)(lambda seconds: as_datetime(seconds, zone))  # panes share their window's times
         # `names` are the globals of the generated function; the user's column names get into it only through these.
         # `cells` are the source of the row's entries, and `lines` the statements before it.
@@ -113,8 +116,16 @@ class RowLayout:
                 spread = learners[name] = _ItemColumns(name)
                 names[f"spread{n}"] = spread.cells
                 cells.append(f"**spread{n}({value})")
+        if fills:
+            return RowMaker(compiled("row, seen", [*lines, *map(_assignment, cells)], names), learners)
         parameters = "key, start, end, seen" if self._timed else "key, seen"
         return RowMaker(compiled(parameters, [*lines, f"return {{{', '.join(cells)}}}"], names), learners)
+
+
+def _assignment(cell: str) -> str:
+    """Return the statement that puts a cell, which is written as in a dict display, into `row`."""
+    name, _, value = cell.partition(": ")
+    return f"row[{name}] = {value}" if value else f"row |= {{{cell}}}"
 
 
 class RowMaker:

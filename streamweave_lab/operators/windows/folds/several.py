@@ -158,7 +158,7 @@ def _at_once(folds: list[Fold[Any, Any]]) -> AtOnce | None:
         if part.name == "count" and part.of is None:  # `sw.count()` without a field or function
             safe_lines.append(f"a{n} += len(values)")
             continue
-        column = columns.setdefault(_identity(part.at_once.value), len(columns))
+        column = columns.setdefault(identity(part.at_once.value), len(columns))
         names |= {f"value{column}": part.at_once.value, f"check{n}": part.check, f"take{n}": part.at_once.take}
         take_line = f"a{n} = take{n}(a{n}, v{column})"
         if part.plain:
@@ -181,7 +181,7 @@ def _at_once(folds: list[Fold[Any, Any]]) -> AtOnce | None:
     )
 
 
-def _identity(f: Callable[[Any], Any]) -> object:
+def identity(f: Callable[[Any], Any]) -> object:
     """Return something that is equal for functions that are sure to give the same values."""
     field_names = names_of(f)  # None unless it only picks fields
     return (f.__name__, field_names) if field_names else id(f)
