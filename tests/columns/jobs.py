@@ -86,7 +86,7 @@ def random_aggregate(dice: Random) -> Any:
     return dice.choice((
         sw.count(), sw.count(anything), sw.sum(number), sw.mean(number), sw.std(number), sw.min(anything),
         sw.max(anything), sw.first(anything), sw.last(anything), sw.count_distinct(anything), sw.max_by(anything),
-        sw.min_by(number, "sensor"), sw.sum(dice.choice((number, number, number, "sensor", "misspelt"))),
+        sw.min_by(number, pick="sensor"), sw.sum(dice.choice((number, number, number, "sensor", "misspelt"))),
         dice.choice((sw.first, sw.last))(anything, by=dice.choice(("x", "n", "when", "sensor"))),
     ))  # fmt: skip
 

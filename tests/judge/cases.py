@@ -48,6 +48,7 @@ def _clean_question(dice: Random) -> Question:
     saved = dice.choice(WITH_COLUMNS) if dice.random() < 0.4 else draw_format(dice)
     table = draw_table(dice, "sales", question.setting, lacks=saved.lacks)
     shapes = {_without_windows: 5, _with_two_streams: 5, _with_windows: 10, _with_empty_panes: 2, _with_corrections: 2}
+    shapes[_with_rolling] = 3
     dice.choices([*shapes], [*shapes.values()])[0](question, table, saved)
     return question
 
@@ -56,6 +57,18 @@ def _without_windows(question: Question, table: Table, saved: Format) -> None:
     begin(question, table, saved, has_times=question.dice.random() < 0.3)
     _add_row_steps(question, question.dice.choice((1, 1, 2, 3)))
     _maybe_add_last_step(question, 0.7)
+
+
+def _with_rolling(question: Question, table: Table, saved: Format) -> None:
+    dice = question.dice
+    begin(question, table, saved, has_times=dice.random() < 0.8)
+    _add_row_steps(question, dice.choice((0, 0, 1)))
+    if question.has_times and dice.random() < 0.15:
+        windows.window(question)
+    steps.roll(question)
+    _add_row_steps(question, dice.choice((0, 0, 1)))
+    if question.has_times and dice.random() < 0.25:
+        windows.window(question)
 
 
 def _with_two_streams(question: Question, table: Table, saved: Format) -> None:

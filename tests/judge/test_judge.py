@@ -40,6 +40,11 @@ def test_a_planted_trouble_does_no_harm_or_is_named(trouble: str) -> None:
     check(first_case(f"\n{trouble}\n"))
 
 
+@pytest.mark.parametrize("pattern", [r"previous.*over=\d", "over='"])
+def test_rolling_values_are_those_of_window_functions(pattern: str) -> None:
+    check(first_case(f"Rolling.*{pattern}"))
+
+
 def test_small_files_really_travel_as_columns() -> None:
     for saved in ("as_parquet", "as_csv"):
         cases = (case for case in map(draw_case, range(500)) if case.mentions(rf"(?s)Window.*\nclean\n{saved}$"))

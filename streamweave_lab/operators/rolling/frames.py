@@ -37,11 +37,17 @@ _ADD = """
 older, newer, back = frame.older, frame.newer, frame.back
 if back is None and newer:
     return None
-if older and older[-1] < start:
+while older:
+    if older[-1] >= start:
+        break
+    if not most:
+        return None
+    most -= 1
     {remove}
-    del older[-{width}:]
-if older[-1] < start if older else newer and newer[{width} - 1] < start:
-    return None
+    {pop}
+else:
+    if newer and newer[{width} - 1] < start:
+        return None
 {v} = values
 ({b}) = ({own})
 if newer:
@@ -60,6 +66,8 @@ return seen
 """
 _TURN_OVER = """
 older, newer, moved = frame.older, frame.newer, []
+if older and frame.back is not None:
+    return
 if older:
     ({b}) = ({on_top})
 members = reversed(newer[-most * {width} :])
@@ -128,6 +136,8 @@ class FrameFunctions:
                 bag = names[f"bag{n}"] = _bag_of(fold)
                 self.folds[name] = replace(fold, result=bag.result)
                 sources.append(_Sources(f"bag{n}.kind()", f"bag{n}.read(item)", f"bag{n}.put(s{n}, v{n}) or s{n}"))
+        self.merging = [name for n, name in enumerate(folds) if n in merges]
+        """The names of the folds that merge."""
         self._width = len(bags) + len(merges) + 1
         on_top = {n: f"older[{index - self._width}]" for index, n in enumerate([*bags, *merges])}
         blanks = {
@@ -142,6 +152,7 @@ class FrameFunctions:
             "on_top": _with_commas(on_top[n] for n in merges),
             "merged": _with_commas(merges.values()),
             "seen": _with_commas(each.seen for each in sources),
+            "pop": "; ".join(["older.pop()"] * self._width),
             "remove": "; ".join(f"bag{n}.remove(frame.seen[{n}], {on_top[n]})" for n in bags),
         }
         self.nothing_seen = compiled("", [f"return {_with_commas(each.empty for each in sources)}"], names)
@@ -156,14 +167,13 @@ class FrameFunctions:
             "items", [f"return [({values}) for item, {variables} in zip(items, {columns})]"], names
         )
         """Does the same for a list of dicts."""
-        self.add = compiled("frame, start, place, values", _ADD.format_map(blanks).splitlines(), names)
-        """Removes a row before the place `start`, adds one, and returns `seen`. If it raises, it has added nothing.
+        self.add = compiled("frame, start, place, values, most", _ADD.format_map(blanks).splitlines(), names)
+        """Removes the rows before the place `start`, adds one, and returns `seen`. If it raises, it has added nothing.
 
-        If more rows have to leave first, it adds nothing and returns None. Call it again then, after `turn_over` if
-        `older` is empty.
+        It adds nothing and returns None if the frame needs `turn_over`, or after it has removed `most` rows.
         """
         self.turn_over = compiled("frame, most", _TURN_OVER.format_map(blanks).splitlines(), names)
-        """Moves at `most` so many rows from `newer` to `older`. Call it until `newer` is empty."""
+        """Moves at `most` so many rows from `newer` to `older`, if that is empty or this has begun."""
 
     def size(self, frame: Frame) -> int:
         """Return how many rows a frame has."""
@@ -204,7 +214,7 @@ def column_of(read: Callable[[Any], Any], rows: list[dict[str, Any]]) -> list[An
     """Return `read(row)` for each row. A field with only numbers or only plain texts needs no calls."""
     expression = expression_of(read)
     if expression is not None and expression.symbol == "field":
-        values = list(map(dict.get, rows, repeat(expression.operands[0])))
+        values: list[Any] = list(map(dict.get, rows, repeat(expression.operands[0])))
         kinds = set(map(type, values))
         are_numbers = kinds <= {float, int} and not isnan(sum(values))
         if are_numbers or (kinds == {str} and expression._meaning is None):  # a cell of a CSV file may mean a number

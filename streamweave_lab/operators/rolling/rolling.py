@@ -15,11 +15,11 @@ from __future__ import annotations
 
 import sys
 from collections import deque
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from heapq import heappop, heappush
 from itertools import count, repeat
-from math import inf
+from math import floor, inf
 from operator import itemgetter
 from typing import Any, SupportsIndex
 
@@ -55,7 +55,7 @@ Entry = tuple[float, int, Any, Row, Values]
 
 _BEFORE_ALL_TIMES = -sys.float_info.max
 _HOLD = 1_000_000
-_ROWS_AT_ONCE = 128
+_ROWS_AT_ONCE = 256
 """How many rows are handled between two pauses."""
 _FEW_KEYS = 1000
 """So many frames are kept without a look at their age."""
@@ -97,14 +97,14 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
     Rows without event time leave at once, in the order of arrival; they need a number for `over`.
 
     An item leaves by `error`, and is in no window, if `key` or an aggregate refuses it, or if `hold` rows wait. If only
-    its result cannot be calculated, the row leaves by `error` but still counts for later rows.
+    its result cannot be calculated, the unfinished row leaves by `error` but still counts for later rows.
 
-    A large window takes about as long for each row as a small one, and `sw.quantiles` is always exact. A fold of your
-    own goes through the whole window for each row, unless it has `merge=` and begins with a number or a tuple of
-    numbers that changes nothing in a merge.
+    A large window takes about as long for each row as a small one. `sw.quantiles` is always exact, and gets slower
+    above some 10,000 rows. A fold of your own goes through the whole window for each row, unless it has `merge=` and
+    begins with a number or a tuple of numbers that changes nothing in a merge.
 
-    `expire_after` forgets a key that has had no row for that many seconds of the run's clock. With a duration for
-    `over` and no `sw.previous`, keys whose rows are too old to count are forgotten anyway.
+    `expire_after` forgets a key that has had no row for that many seconds of the run's clock, unless one still waits.
+    With a duration for `over` and no `sw.previous`, keys whose rows are too old to count are forgotten anyway.
 
     Raises: GraphError if `aggregates` is no dict of folds, or `over`, `every` or `hold` is out of range.
     """
@@ -190,6 +190,8 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         """Each row with what its frame had seen when it was added."""
         self._arrived = 0
         """The last arrival number."""
+        self._newest_by_key: dict[Any, float] = {}
+        """With `expire_after`: the newest event time of each key."""
         self._most_frames = _FEW_KEYS
         """With more frames than this, the old ones are looked for."""
         self._row_maker = self._layout.maker(copy=None, fills=True)
@@ -224,8 +226,12 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         entries = self._read_at_once(items, times, room) or self._read_each(items, times, room)
         self._arrived += len(entries)
         self.holds += len(entries)
+        self._note_keys_in_use(entries)
         in_line = self._in_line
         latest = in_line[-1][0] if in_line else -inf
+        if times and times[0] >= latest and times == sorted(times):
+            in_line.extend(entries)
+            return
         for entry in entries:
             if entry[0] < latest:
                 heappush(self._overtaken, entry)
@@ -239,8 +245,9 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
             with suppress(Exception):
                 keys = column_of(self._key or no_key, items)
                 set(keys)  # raises if one cannot be a key
+                plain = plain_times(times) if times and self._outbox_for("on_batch").rows_behind else times
                 columns = count(self._arrived + 1), keys, map(dict.copy, items), self._functions.read_all(items)
-                return list(zip(plain_times(times) if times else repeat(-inf), *columns, strict=False))
+                return list(zip(plain or repeat(-inf), *columns, strict=False))
         return []
 
     def _read_each(self, items: list[Any], times: list[float] | None, room: float) -> list[Entry]:
@@ -270,7 +277,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
             has_more = self._roll_some(until, done)
             if done:
                 self._send_rows(done)
-            yield
+            yield from repeat(None, 1 + self._rows_at_once // 32)  # the engine looks at the clock only every few yields
         if not has_more and self._is_by_time and len(self._frames) > self._most_frames and not any(self._steps_back):
             yield from self._forgetting_old_frames()
 
@@ -281,16 +288,17 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         """
         frames, in_line, overtaken, added = self._frames, self._in_line, self._overtaken, self._added
         add, fill, is_by_time, reach = self._functions.add, self._row_maker.make, self._is_by_time, self._reach
-        touch = self._key_table.toucher()
-        for _ in range(self._rows_at_once):
+        touch, most = self._key_table.toucher(), self._rows_at_once
+        for _ in range(most):
             if added and not (is_by_time and self._next_time() == added[0][0][0]):  # no further peer follows
                 entry, seen = added.popleft()
-                seen = self._with_peers(seen, frames[entry[2]])
+                _, _, key, row, _ = entry
+                seen = self._with_peers(seen, frames[key])
             elif not in_line:
                 return False
             else:
                 entry = heappop(overtaken) if overtaken and overtaken[0] < in_line[0] else in_line.popleft()
-                time, _, key, _, values = entry
+                time, _, key, row, values = entry
                 if time >= until:
                     in_line.appendleft(entry)
                     return False
@@ -299,20 +307,22 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
                 if touch is not None:
                     touch(key)
                 try:
-                    place = round(time * 1e6) if is_by_time else frame.place + 1
-                    seen = add(frame, place - reach, place, values) or self._add_after_room(frame, place, values)
+                    place = floor(time * 1e6 + 0.5) if is_by_time else frame.place + 1
+                    if not (seen := add(frame, place - reach, place, values, most)):
+                        self._functions.turn_over(frame, most)
+                        seen = add(frame, place - reach, place, values, most)
                 except item_failure() as error:
                     if not self._stops_for(entry, error):
                         continue
                     seen = ()
-                if not seen:
+                if not seen:  # the row is tried again after a pause, or after a resume
                     in_line.appendleft(entry)
                     break
                 if is_by_time and (added or self._next_time() == time):
                     added.append((entry, seen))
                     continue
             try:
-                fill(entry[3], seen)
+                fill(row, seen)
                 done.append(entry)
             except item_failure() as error:
                 if self._stops_for(entry, error):
@@ -326,17 +336,6 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
             return min(self._overtaken[0][0], self._in_line[0][0])
         return self._in_line[0][0] if self._in_line else inf
 
-    def _add_after_room(self, frame: Frame, place: int, values: Values) -> Any:
-        """Add a row to a frame from which others have to leave first. Return None if that needs a pause."""
-        for _ in range(self._rows_at_once):
-            if not frame.older or frame.back is None:
-                self._functions.turn_over(frame, self._rows_at_once)
-                if frame.newer:
-                    break
-            if seen := self._functions.add(frame, place - self._reach, place, values):
-                return seen
-        return None
-
     def _with_peers(self, seen: Values, frame: Frame) -> Values:
         """Return what a frame has seen by now, but with the previous values of the row that had `seen`."""
         if seen is frame.seen:
@@ -344,9 +343,6 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         return tuple([own if n else now for n, own, now in zip(self._steps_back, seen, frame.seen, strict=True)])
 
     def _send_rows(self, done: list[Entry]) -> None:
-        if self._key_expiry:
-            for key in dict.fromkeys(map(itemgetter(2), done)):
-                self._key_expiry.touch(key)
         self.holds -= len(done)
         times = [entry[0] for entry in done] if done[0][0] > -inf else None
         self.send("out", [entry[3] for entry in done], times)
@@ -370,8 +366,21 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
             yield
         self._most_frames = 2 * len(self._frames) + _FEW_KEYS
 
+    def _note_keys_in_use(self, entries: Iterable[Entry]) -> None:
+        if self._key_expiry:
+            now = self._key_expiry.alarm.now()
+            for time, _, key, _, _ in entries:
+                self._key_expiry.touch(key, now)
+                self._newest_by_key[key] = max(time, self._newest_by_key.get(key, time))
+
     def _drop_idle_key(self, key: Any) -> bool:
-        return not self._added and super()._drop_idle_key(key)  # after a failure, those rows still need their frames
+        """Expire a key, unless a row may still wait for its frame. Return whether a frame was deleted."""
+        has_waiting_row = self._newest_by_key.get(key, -inf) >= max(self._reached, _BEFORE_ALL_TIMES)
+        if self._key_expiry and (has_waiting_row or stopper_of(self).is_inside):
+            self._key_expiry.touch(key)
+            return False
+        self._newest_by_key.pop(key, None)
+        return super()._drop_idle_key(key)
 
     # --- Checkpoints, shards and views of the state ---
 
@@ -381,7 +390,13 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
             return {}
         over = f"{self._reach / 1e6:.15g}s" if self._is_by_time else self._reach + 1
         steps_back = [n for n in self._steps_back if n]
-        return {"aggregates": self._fold, "over": over, "key": self._key, "sw.previous's n": steps_back or None}
+        return {
+            "aggregates": self._fold,
+            "over": over,
+            "key": self._key,
+            "sw.previous's n": steps_back or None,
+            "folds that merge": self._functions.merging,
+        }
 
     def key_for(self, port: str) -> Callable[[Any], Any] | None:
         """Return the function that gives the key of an item."""
@@ -404,6 +419,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         state = copy_state(state)
         self._frames.update((key, Frame(*saved)) for key, saved in self._load_key_ages(state["frames"]).items())
         self._in_line.extend(sorted(state["waiting"]))
+        self._note_keys_in_use(self._in_line)
         self._added.extend(state["added"])
         self._arrived, self._reached = state["arrived"], state["reached"]
         self._row_maker.restore(state["columns"])

@@ -10,6 +10,7 @@ from typing import Any
 import streamweave_lab as sw
 from streamweave_lab.testing import Drive
 from tests.benchmarks.report import Result, alone, answer, median, sized, told
+from tests.benchmarks.state import rolling
 
 FEW = sized(2_000, quick=500)
 BATCH = 100
@@ -90,7 +91,10 @@ def measure(rounds: int) -> list[Result]:
     """All of them."""
     told("windows")
     found = alone("windows", min(rounds, 3))
-    return [Result(COST, name, seconds * 1e6, "µs") for name, seconds in found["seconds"].items()] + [
+    return rolling.measure(rounds) + [
+        Result(COST, name, seconds * 1e6, "µs")
+        for name, seconds in found["seconds"].items()
+    ] + [
         Result(
             OPEN if name.startswith(SESSIONS) else GROUP, name, ratio, "×",
             BAR_OF_A_HUNDRED if "100 times" in name else BAR,

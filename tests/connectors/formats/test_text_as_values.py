@@ -75,9 +75,9 @@ def test_aggregates_behind_a_filter_give_what_pandas_gives(saved):
     "node",
     [
         sw.TopK("best", 1, "n"),
-        sw.Reduce("best", sw.max_by("n", "k")),
+        sw.Reduce("best", sw.max_by("n", pick="k")),
         sw.Reduce("best", {"k": sw.last("k", by="n")}),
-        sw.Window("best", {"k": sw.max_by("n", "k")}, sw.Counting(3)),
+        sw.Window("best", {"k": sw.max_by("n", pick="k")}, sw.Counting(3)),
     ],
     ids=repr,
 )

@@ -90,7 +90,7 @@ def test_across_changes_the_results_are_those_of_pandas(way):
 def aggregates(value, *, merging=False):
     makers = [sw.sum, sw.mean, sw.min, sw.max, sw.std, sw.count, sw.count_distinct]
     parts = {make.__name__: make(value) for make in makers} | {"last_by": sw.last(value, by="at")}
-    return parts if merging else parts | {"first": sw.first(value), "max_by": sw.max_by(value, "at")}
+    return parts if merging else parts | {"first": sw.first(value), "max_by": sw.max_by(value, pick="at")}
 
 
 NODES = {

@@ -177,7 +177,7 @@ MISTAKES = [
     (wording("a setting in a key"), lambda: sw.Window("w", sw.count(), MINUTE, key=X // N)),
     (wording("a setting in an event time"), lambda: graph_of(source=sw.Replay("rows", ROWS, time=X + N))),
     (wording("a setting in a ranking"), lambda: sw.TopK("top", 3, X * N)),
-    (wording("a setting in what max_by picks"), lambda: sw.max_by("x", X * N)),
+    (wording("a setting in what max_by picks"), lambda: sw.max_by("x", pick=X * N)),
     (wording("a setting beside a function in first"), lambda: sw.first(X * N, by=len)),
     (wording("a setting in sessions that keep items"), lambda: sw.Window("w", sw.first(X * N), sw.Session("5s"))),
     (wording("a setting in a node of the user's"), lambda: graph_of(Holds("own"))),

@@ -124,7 +124,7 @@ TEXTS = [{"a": "9", "b": "10", "paid": "no"}, {"a": "100", "b": "20", "paid": "y
         (lambda: sw.Map("it", c("a") + c("b")), "joins numbers as text"),
         (lambda: sw.Filter("it", c("a") > c("b")), "orders numbers as text"),
         (lambda: sw.Reduce("it", {"most": sw.max("a")}), "orders numbers as text"),
-        (lambda: sw.Reduce("it", {"most": sw.max_by("a", "b")}), "orders numbers as text"),
+        (lambda: sw.Reduce("it", {"most": sw.max_by("a", pick="b")}), "orders numbers as text"),
         (lambda: sw.TopK("it", 1, by="a"), "orders numbers as text"),
         (lambda: sw.Filter("it", c("paid")), 'text such as "no"'),
         (lambda: sw.Filter("it", c("paid") == 1), "text never equals a number"),

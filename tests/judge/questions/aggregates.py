@@ -58,15 +58,29 @@ def draw_aggregates(question: Question, *, are_running: bool = False) -> dict[st
     return {f"{question.name('a')}_{n}": term for n, term in enumerate(drawn)}
 
 
+def draw_rolling_aggregates(question: Question, *, is_in_order: bool) -> dict[str, Term]:
+    """`is_in_order` says whether rows of equal times have a certain order. `{order}` is OVER without a frame."""
+    makers = [_count, _sum, _mean, _extreme, _distinct, _spread, *[_previous, _previous] * is_in_order]
+    drawn = [question.dice.choice(makers)(question) or _count(question) for _ in range(question.dice.randint(1, 4))]
+    return {f"{question.name('a')}_{n}": term for n, term in enumerate(drawn)}
+
+
+def _previous(question: Question) -> Term | None:
+    of, n = exact_value(question, 1), question.dice.choice((1, 1, 3))
+    return of and Term(f"sw.previous({argument(of)}, {n})", f"lag({of.sql}, {n}) {{order}}", of.kind)
+
+
 def _count(question: Question) -> Term:
     if question.dice.random() < 0.5 or not (of := exact_value(question, 1)):
         return Term("sw.count()", "count(_n) {over}", "int")
+    if of.kind == "bool" and argument(of) == of.python:  # on purpose: the count of a condition warns
+        of = of._replace(python=f"({of.python}).cast(int)")
     return Term(f"sw.count({argument(of)})", f"count({of.sql}) {{over}}", "int")
 
 
 def _distinct(question: Question) -> Term | None:
     of = exact_value(question, 1)
-    return of and Term(f"sw.count_distinct({argument(of)})", f"count(DISTINCT {of.sql})", "int")
+    return of and Term(f"sw.count_distinct({argument(of)})", f"count(DISTINCT {of.sql}) {{over}}", "int")
 
 
 def _summand(question: Question) -> Term | None:
@@ -98,10 +112,10 @@ def _spread(question: Question) -> Term | None:
         or len(question.inputs) > 1
     ):
         value = f"{of.sql}::DOUBLE"  # DuckDB's stddev_samp loses digits if the values are large and near each other
-        sql = f"list_stddev_samp([each_one - min({value}) for each_one in list({value})])"
+        sql = f"list_stddev_samp([each_one - min({value}) {{over}} for each_one in list({value}) {{over}}])"
         return Term(f"sw.std({argument(of)})", sql, "rough")
     share = question.dice.choice((0, 0.5, 0.9))  # exact only up to 512 values
-    return Term(f"sw.quantiles({argument(of)}, {share})", f"quantile_cont({of.sql}::DOUBLE, {share})", "rough")
+    return Term(f"sw.quantiles({argument(of)}, {share})", f"quantile_cont({of.sql}::DOUBLE, {share}) {{over}}", "rough")
 
 
 def _extreme(question: Question) -> Term | None:
@@ -123,7 +137,7 @@ def _picked(question: Question) -> Term | None:
     if name in ("min_by", "max_by"):
         order = f"{by.sql} {'DESC' if name == 'max_by' else 'ASC'}, _n"
         sql = f"first({of.sql} ORDER BY {order}) FILTER ({by.sql} IS NOT NULL)"
-        return Term(f"sw.{name}({argument(by)}, {argument(of)})", sql, of.kind)
+        return Term(f"sw.{name}({argument(by)}, pick={argument(of)})", sql, of.kind)
     # On purpose: these skip missing values, as all other aggregates do.
     if question.is_in_order and question.is_sorted and dice.random() < 0.5:
         sql = f"{name}({of.sql} ORDER BY _n) FILTER ({of.sql} IS NOT NULL)"

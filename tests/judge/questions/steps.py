@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
-from tests.judge.questions.aggregates import argument, draw_aggregates, draw_key, in_python, in_sql, kinds_in
+from tests.judge.questions.aggregates import (
+    argument,
+    draw_aggregates,
+    draw_key,
+    draw_rolling_aggregates,
+    in_python,
+    in_sql,
+    kinds_in,
+)
 from tests.judge.questions.expressions import ORDERED, any_column, any_value, condition
 from tests.judge.questions.question import Question, Term, quoted
 from tests.judge.questions.windows import draw_seconds, micros
@@ -56,6 +64,26 @@ def deduplicate(question: Question) -> None:
     else:
         question.step("Deduplicate", key.python, "within=float('inf')")
         question.query(f"SELECT * FROM {rows} QUALIFY row_number() OVER ({key.partition} ORDER BY _n) = 1")
+    question.is_in_order = False  # the keys are on different shards now
+
+
+def roll(question: Question) -> None:
+    """Rows are counted only where their order is certain."""
+    dice, is_in_order = question.dice, question.is_in_order
+    if not is_in_order and not question.has_times:
+        return
+    key, aggregates = draw_key(question), draw_rolling_aggregates(question, is_in_order=is_in_order)
+    order = f"{key.partition} ORDER BY {'_t, _n' if question.has_times else '_n'}"
+    if is_in_order and (not question.has_times or dice.random() < 0.5):
+        rows = dice.choice((1, 2, 5, 20))
+        over, frame = f"over={rows}", f"{order} ROWS {rows - 1} PRECEDING"
+    else:
+        seconds = draw_seconds(question)
+        over, frame = f"over='{seconds}s'", f"{key.partition} ORDER BY _t RANGE {micros(seconds)} PRECEDING"
+    question.step("Rolling", in_python(aggregates), over, key.option)
+    added = ", ".join(in_sql(aggregates, f"OVER ({frame})")).replace("{order}", f"OVER ({order})")
+    question.query(f"SELECT *, {added} FROM {question.last}")
+    question.columns |= kinds_in(aggregates)
     question.is_in_order = False  # the keys are on different shards now
 
 

@@ -201,7 +201,7 @@ def test_a_fold_that_does_not_merge_takes_a_large_batch_of_columns_in_parts(monk
     monkeypatch.setattr(sliding, "_MOST_COPIES", 300)
     monkeypatch.setattr(few_rows, "FEWEST_COPIES", 200)
     rows = [{"at": n // 150 - (n % 170 == 0), "k": n % 2, "x": n} for n in range(600)]
-    window = sw.Window("w", sw.max_by("x", "x"), sw.Sliding(seconds=5, every=1), key="k")
+    window = sw.Window("w", sw.max_by("x", pick="x"), sw.Sliding(seconds=5, every=1), key="k")
     run = sw.Graph("g", sw.Replay("rows", pd.DataFrame(rows), time="at") >> window >> sw.Collect("out")).run_to_end()
     expected, late = plain_windows(rows, 5, 1, 0)
     assert {(each.start, each.key): each.value for each in run["out"].items} == {

@@ -27,7 +27,7 @@ _AGGREGATES = {
     "mean": (sw.mean("v"), fmean),
     "std": (sw.std("v"), _deviation),
     "distinct": (sw.count_distinct("v"), lambda values: len(set(values))),
-    "max_by": (sw.max_by("v", "v"), max),
+    "max_by": (sw.max_by("v", pick="v"), max),
     "first": (sw.first("v", by="v"), min),
 }
 """Each as a fold and in plain Python. None depends on the order of the values."""

@@ -24,7 +24,7 @@ rows, minute, kept = sw.Replay("rows", [Reading()]), sw.Tumbling("1min"), sw.Col
 stats = sw.Window("stats", {"mean": sw.mean("temp"), "max": sw.max("temp"), "n": sw.count()}, minute, key="sensor")
 mixed = sw.Window("mixed", {"sum": sw.sum(temp_of), "std": sw.std(lambda r: r.temp)}, minute, key=lambda r: r.sensor)
 single = sw.Window("single", sw.sum(sw.col("temp") * 2), minute, key=["sensor"])
-so_far = sw.Reduce("so_far", {"last": sw.last("temp"), "hot": sw.max_by("temp", "sensor")}, key="sensor")
+so_far = sw.Reduce("so_far", {"last": sw.last("temp"), "hot": sw.max_by("temp", pick="sensor")}, key="sensor")
 
 graph = sw.Graph(
     "sensors",

@@ -24,6 +24,7 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
 from streamweave_lab.graph.values.kinds import alike
+from streamweave_lab.graph.values.node_warnings import warn_once
 from streamweave_lab.graph.values.ordering import check_order, check_orders
 from streamweave_lab.showing import show
 
@@ -67,6 +68,26 @@ FIRST = Arithmetic(
     take=lambda kept, values: values[0] if kept is None else kept,
 )
 LAST = Arithmetic(initial=None, add=lambda _known, value: value, take=lambda _known, values: values[-1])
+
+
+def warn_of_counted_false(owner: str) -> None:
+    """Warn that a count of a condition has met False, because `count` in many languages would not count that."""
+    warn_once(
+        "data.false_counted",
+        f"{owner} counts every value that is not missing, False too; to count where the condition is true, write "
+        f"sw.sum in the place of sw.count; to count all items, write sw.count()",
+    )
+
+
+def counting_conditions(owner: str) -> Arithmetic:
+    """Return the arithmetic of a count that warns if a value is False."""
+
+    def take(n: int, values: list[Any]) -> int:
+        if any(value is False for value in values):
+            warn_of_counted_false(owner)
+        return n + len(values)
+
+    return COUNT._replace(add=lambda n, value: take(n, [value]) if value is False else n + 1, take=take)
 
 
 def _add_totals(one: Any, other: Any) -> Any:

@@ -15,19 +15,22 @@ leaves its node by the port `error`.
 from __future__ import annotations
 
 import builtins
+import warnings
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
-from functools import partial, reduce
+from functools import partial, reduce, wraps
 from operator import add, gt, lt
 from typing import Any, Generic, NamedTuple, TypeVar, overload
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.on_rows import is_condition
 from streamweave_lab.graph.fields.picking import (
     Names,
     expression_of,
+    is_named,
     live_picker,
     may_be_mistaken_text,
     names_of,
@@ -136,9 +139,17 @@ def fold(initial: V, f: Callable[[V, S], V], *, merge: Callable[[V, V], V] | Non
 
 
 def count(f: Callable[[Any], Any] | str | None = None) -> Fold[Any, int]:
-    """Count the items of a pane. `sw.count("temp")` counts those in which that field is not missing."""
+    """Count the items of a pane. `sw.count("temp")` counts those in which that field is not missing.
+
+    As in SQL, False is not missing, and the run warns if a condition gives it. `sw.sum(sw.col("temp") > 30)` counts the
+    items for which a condition is true.
+    """
     if f is not None:
-        return _skipping_fold("count", _as_function("count", f), arithmetic.COUNT)
+        value_of = _as_function("count", f)
+        expression = expression_of(value_of)
+        if expression is None or is_condition(expression):
+            return _skipping_fold("count", value_of, arithmetic.counting_conditions(written("count", value_of)))
+        return _skipping_fold("count", value_of, arithmetic.COUNT)
     # Only the number of values matters, and `type` is a fast function that accepts any item.
     at_once = AtOnce(type, lambda n, kinds: n + len(kinds))
     return Fold(0, lambda n, _item: n + 1, merge=add, plain=True, at_once=at_once, name="count")
@@ -291,16 +302,36 @@ def count_distinct(f: Callable[[S], Any] | Names) -> Fold[S, int]:
     return _skipping_fold("count_distinct", _as_function("count_distinct", f), arithmetic.DISTINCT)
 
 
+def _asking_for_keywords(make: Callable[..., Fold[Any, Any]]) -> Callable[..., Fold[Any, Any]]:
+    """Let `max_by` or `min_by` warn of two arguments without names, whose order SQL reads the other way round."""
+
+    @wraps(make)
+    def checked(*args: Any, **kwargs: Any) -> Fold[Any, Any]:
+        made = make(*args, **kwargs)
+        if len(args) == 2 and args[1] is not None and repr(args[0]) != repr(args[1]):
+            by, pick = (show(each, 80) if is_named(each) else getattr(each, "__name__", "…") for each in args)
+            warnings.warn(
+                f"sw.{made.name}({by}, {pick}) compares by its first argument, but SQL's {made.name} by its second; "
+                f"write sw.{made.name}(by={by}, pick={pick}) to keep this meaning, or swap the two",
+                stacklevel=2,
+            )
+        return made
+
+    return checked
+
+
 @overload
 def max_by(by: Callable[[S], Any] | Names) -> Fold[S, S]: ...
 @overload
 def max_by(by: Callable[[S], Any] | Names, pick: Callable[[S], V] | Names) -> Fold[S, V]: ...
+@_asking_for_keywords
 def max_by(by: Any, pick: Any = None) -> Fold[Any, Any]:
     """Find the item with the greatest value of a field, or of `by(item)`; of equal ones, the one that arrived first.
 
-        sw.max_by("temp")            # the item
-        sw.max_by("temp", "sensor")  # its field "sensor"
+        sw.max_by("temp")                 # the item
+        sw.max_by("temp", pick="sensor")  # its field "sensor"
 
+    SQL has the two arguments in the opposite order, so a second one without its name gets a warning.
     Among several aggregates, a whole item or a list of fields gives a column for each field, such as `hottest_sensor`.
     Missing and unordered values are treated as by `sw.max`. Sessions keep their items for this fold.
     """
@@ -311,6 +342,7 @@ def max_by(by: Any, pick: Any = None) -> Fold[Any, Any]:
 def min_by(by: Callable[[S], Any] | Names) -> Fold[S, S]: ...
 @overload
 def min_by(by: Callable[[S], Any] | Names, pick: Callable[[S], V] | Names) -> Fold[S, V]: ...
+@_asking_for_keywords
 def min_by(by: Any, pick: Any = None) -> Fold[Any, Any]:
     """Find the item with the least value of a field, or of `by(item)`. The rules are those of `sw.max_by`."""
     return _item_with("min_by", by, pick)

@@ -181,7 +181,7 @@ def _at_once(folds: list[Fold[Any, Any]]) -> AtOnce | None:
     )
 
 
-def identity(f: Callable[[Any], Any]) -> object:
+def identity(f: Any) -> object:
     """Return something that is equal for functions that are sure to give the same values."""
     field_names = names_of(f)  # None unless it only picks fields
     return (f.__name__, field_names) if field_names else id(f)

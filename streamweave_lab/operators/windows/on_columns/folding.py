@@ -24,10 +24,12 @@ from streamweave_lab.columns.groups import Groups, values_at
 from streamweave_lab.columns.vector import EXACT, Array, distinct_of, largest
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.on_rows import is_condition
 from streamweave_lab.graph.fields.picking import expression_of, may_be_mistaken_text
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.values.comparing import may_be_misordered
-from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.folds.arithmetic import warn_of_counted_false
+from streamweave_lab.operators.windows.folds.folds import Fold, written
 
 
 def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns: Columns) -> list[Any]:
@@ -144,6 +146,8 @@ class _Values:
 
 
 def _count(before: Sequence[int], values: _Values) -> list[int]:
+    if is_condition(values.expression) and not values.vector.values.all():
+        warn_of_counted_false(written("count", values.expression))
     return list(map(operator.add, before, values.counts.tolist()))
 
 

@@ -28,8 +28,8 @@ MERGING = {
 ALL = MERGING | {
     "first": sw.first("temp"),
     "last": sw.last("temp"),
-    "idxmax": sw.max_by("temp", "id"),
-    "idxmin": sw.min_by("temp", "id"),
+    "idxmax": sw.max_by("temp", pick="id"),
+    "idxmin": sw.min_by("temp", pick="id"),
 }
 MEDIAN = {"median": sw.quantiles("temp", 0.5)}
 

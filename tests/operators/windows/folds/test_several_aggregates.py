@@ -99,8 +99,8 @@ def test_quantiles_and_items_get_a_column_for_each_part_also_without_values():
     how = {
         "t": sw.quantiles("temp", 0.5, 0.999),
         "hot": sw.max_by("temp"),
-        "cold": sw.min_by("temp", ["sensor", "at"]),
-        "who": sw.max_by("temp", "sensor"),
+        "cold": sw.min_by("temp", pick=["sensor", "at"]),
+        "who": sw.max_by("temp", pick="sensor"),
     }
     empty, full = rows_of(how, [reading(None), reading(5, "b", 61.0), reading(5, "c", 62.0)])
     assert dict([*full.items()][2:]) == {
@@ -174,7 +174,7 @@ VALUES = st.one_of(st.integers(-3, 3), st.floats(), st.sampled_from([None, "text
 PARTS = {
     "n": sw.count(), "kinds": sw.count_distinct("temp"), "t": sw.quantiles("temp", 0.5), "sum": sw.sum("temp"),
     "mean": sw.mean(temp_of), "std": sw.std("temp"), "max": sw.max("temp"), "min": sw.min(temp_of),
-    "u": sw.quantiles(temp_of, 0.5), "last": sw.last(temp_of), "cold": sw.min_by("temp", "at"),
+    "u": sw.quantiles(temp_of, 0.5), "last": sw.last(temp_of), "cold": sw.min_by("temp", pick="at"),
 }  # fmt: skip
 
 
@@ -220,7 +220,7 @@ def test_the_missing_values_of_a_function_leave_by_error(make):
     assert len(drive.out["out"]) == 1
 
 
-@pytest.mark.parametrize("fold", [sw.sum("tmep"), sw.max_by("tmep"), sw.max_by("at", "tmep")])
+@pytest.mark.parametrize("fold", [sw.sum("tmep"), sw.max_by("tmep"), sw.max_by("at", pick="tmep")])
 def test_a_misspelt_name_fails_at_the_first_item(fold):
     [failure] = Drive(sw.Window("w", {"x": fold}, MINUTE)).batch([reading(1)], [1.0]).failures
     assert isinstance(failure.error, NoSuchFieldError)
