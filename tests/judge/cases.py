@@ -39,17 +39,17 @@ class Case:
 def draw_case(seed: int) -> Case:
     dice = Random(seed)
     trouble = dice.choice(TROUBLES) if dice.random() < _DIRTY_SHARE else None
-    question = trouble.plant(dice) if trouble else _clean_question(dice)
+    question = trouble.plant(dice) if trouble else _clean_question(dice, rolls=seed % 9 == 4)
     return Case(seed, question, trouble, batch=dice.choice((5, 16, 256)), shards=dice.choice((2, 2, 2, 3)))
 
 
-def _clean_question(dice: Random) -> Question:
+def _clean_question(dice: Random, *, rolls: bool) -> Question:
     question = Question(dice, draw_setting(dice))
     saved = dice.choice(WITH_COLUMNS) if dice.random() < 0.4 else draw_format(dice)
     table = draw_table(dice, "sales", question.setting, lacks=saved.lacks)
     shapes = {_without_windows: 5, _with_two_streams: 5, _with_windows: 10, _with_empty_panes: 2, _with_corrections: 2}
-    shapes[_with_rolling] = 3
-    dice.choices([*shapes], [*shapes.values()])[0](question, table, saved)
+    shape = _with_rolling if rolls else dice.choices([*shapes], [*shapes.values()])[0]
+    shape(question, table, saved)
     return question
 
 

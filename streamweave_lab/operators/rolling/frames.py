@@ -61,7 +61,7 @@ if older:
 frame.seen = seen = {seen}
 frame.back = back
 frame.place = place
-newer += {in_bags} {own} place,
+{push_own}
 return seen
 """
 _TURN_OVER = """
@@ -71,11 +71,11 @@ if older and frame.back is not None:
 if older:
     ({b}) = ({on_top})
 members = reversed(newer[-most * {width} :])
-for place, {backwards} in zip(*[members] * {width}):
+for {backwards} in zip({members}):
     if moved or older:
         ({a}) = ({merged})
     ({b}) = ({a})
-    moved += {in_bags} {a} place,
+    {push_merged}
 older += moved
 del newer[-len(moved) :]
 frame.back = None
@@ -140,6 +140,7 @@ class FrameFunctions:
         """The names of the folds that merge."""
         self._width = len(bags) + len(merges) + 1
         on_top = {n: f"older[{index - self._width}]" for index, n in enumerate([*bags, *merges])}
+        turned = [*(f"v{n}" for n in bags), *(f"a{n}" for n in merges), "place"]
         blanks = {
             "width": self._width,
             "v": listed("v", len(folds)),
@@ -147,11 +148,13 @@ class FrameFunctions:
             "a": _with_commas(f"a{n}" for n in merges),
             "b": _with_commas(f"b{n}" for n in merges),
             "own": _with_commas(f"v{n}" for n in merges),
-            "in_bags": _with_commas(f"v{n}" for n in bags),
-            "backwards": _with_commas(f"v{n}" if n in bags else f"a{n}" for n in reversed(on_top)),
+            "push_own": "; ".join(f"newer.append({each})" for each in (*(f"v{n}" for n in on_top), "place")),
+            "push_merged": "; ".join(f"moved.append({each})" for each in turned),
+            "backwards": _with_commas(reversed(turned)),
             "on_top": _with_commas(on_top[n] for n in merges),
             "merged": _with_commas(merges.values()),
             "seen": _with_commas(each.seen for each in sources),
+            "members": "members, " * self._width,
             "pop": "; ".join(["older.pop()"] * self._width),
             "remove": "; ".join(f"bag{n}.remove(frame.seen[{n}], {on_top[n]})" for n in bags),
         }

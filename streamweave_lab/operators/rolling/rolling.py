@@ -302,7 +302,9 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
                 if time >= until:
                     in_line.appendleft(entry)
                     return False
-                if (frame := frames.get(key)) is None:
+                try:
+                    frame = frames[key]
+                except KeyError:
                     frame = frames[key] = Frame(self._functions.nothing_seen(), [], [])
                 if touch is not None:
                     touch(key)
