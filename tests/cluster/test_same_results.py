@@ -168,6 +168,7 @@ NODES: list[sw.Node] = [
     sw.Select("select", "key", number="value"),
     sw.SetTime("set_time", "value"),
     sw.TopK("top_unique", 2, value, key=key, unique=lambda row: time(row) % 4),
+    sw.Rolling("rolling", {"sum": sw.sum("value"), "before": sw.previous("value")}, "9s", key="key"),
 ]
 
 
@@ -175,7 +176,7 @@ NODES: list[sw.Node] = [
 @pytest.mark.parametrize("node", NODES, ids=lambda node: node.name)
 def test_an_operator_gives_the_same(node: sw.Node) -> None:
     disorder = 12 if len(node.inputs) == 1 else 2  # behind two sources, what is late depends on their speed
-    as_dicts = isinstance(node, sw.Lookup | sw.Assign | sw.Select | sw.SetTime)
+    as_dicts = isinstance(node, sw.Lookup | sw.Assign | sw.Select | sw.SetTime | sw.Rolling)
     inputs = [rows(f"to_{name}", disorder, as_dicts=as_dicts) >> port for name, port in node.inputs.items()]
     graph = sw.Graph("one", *inputs, *(port >> sw.Collect(f"of_{name}") for name, port in node.outputs.items()))
     alone = results(graph.run_to_end())

@@ -198,6 +198,12 @@ def reduce(name: str, dice: Random, **options: Any) -> sw.Node:
     return sw.Reduce(name, f, initial=initial, key=any_key(dice), **options)
 
 
+def rolling(name: str, dice: Random, **options: Any) -> sw.Node:
+    how = any_fold(dice)
+    folds = how if isinstance(how, dict) else {"recent": how, "before": sw.previous("marks", 2)}
+    return sw.Rolling(name, folds, dice.choice([1, 3, "4s"]), key=any_key(dice), **options)
+
+
 def enrich(name: str, dice: Random) -> sw.Node:
     options: dict[str, Any] = dice.choice([{"flat": True}, {"how": lambda item, row: [picky(item), row]}])
     options |= dice.choice([{}, {"otherwise": picky}])
@@ -220,6 +226,7 @@ REPEATABLE: list[Draw] = [
     *[window] * 8,
     reduce,
     reduce,
+    rolling,
     lambda name, dice: sw.Map(name, picky),
     lambda name, dice: sw.Filter(name, dice.choice([sw.col("v") > 2, lambda row: picky(row)["v"] % 4])),
     lambda name, dice: sw.FlatMap(name, lambda row: [picky(row)] * (row["v"] % 3)),
@@ -245,6 +252,7 @@ OTHERS: list[Draw] = [
     *[lambda name, dice: sw.WindowJoin(name, size=sw.Tumbling(seconds=5), **join_options(dice))] * 2,
     *[combine_latest] * 2,
     lambda name, dice: sw.Zip(name, flat=dice.random() < 0.5),
+    lambda name, dice: rolling(name, dice, expire_after=2.5),
     lambda name, dice: reduce(name, dice, expire_after=2.5),
     lambda name, dice: sw.Batches(name, items=4, seconds=2.5, key=any_key(dice), hold=dice.choice([4, 1000])),
     lambda name, dice: sw.Delay(name, 2.5, hold=dice.choice([2, 1000])),
