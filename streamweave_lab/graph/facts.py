@@ -79,6 +79,8 @@ class Facts(NamedTuple):
     """If it may leave an item out: the words that follow its name to say why, such as "filtered it out"."""
     resends: bool = False
     """Whether a result may replace an earlier one of its key."""
+    sends_versions: bool = False
+    """Whether each result is the newest version of a value that is never final, such as a total so far."""
     aggregates: object = None
     """The fold or function with which it combines several items into a result, if it does."""
     unique: object = None

@@ -159,6 +159,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, SendsRunningResul
             columns=self._row_layout.names if self._row_layout else None,
             multiplies=False,
             aggregates=self._fold or self._f,
+            sends_versions=True,
             lineage="running",
             by_arrival=goes_by_arrival(self._fold),
             order_remedy=order_remedy(self._fold),

@@ -123,6 +123,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, SendsRunningResul
             reads=(Read(self.key_for("in"), Use.KEY), Read(self._by, Use.ORDERED), Read(self._unique, Use.KEY)),
             sends="groups",
             drops="did not rank it among the best",
+            sends_versions=True,
             lineage="kept items",
             by_arrival=self._unique is not None,
             unique=self._unique,

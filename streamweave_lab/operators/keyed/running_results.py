@@ -72,7 +72,7 @@ class SendsRunningResults(Node, WarnsAboutGraph):
 
 def _passes_versions_on(node: Node) -> bool:
     facts = facts_of(node)
-    if isinstance(node, SendsRunningResults) or facts.aggregates is not None:  # it has results of its own
+    if facts.sends_versions or facts.aggregates is not None:  # it has results of its own
         return False
     if node.spread == "anywhere" or not facts.depends_on_order:
         return True

@@ -84,6 +84,11 @@ frame.back = None
 _MERGE_OF_MEANS = "a{n} + b{n} if type(a{n}) is type(b{n}) is complex else merge{n}(a{n}, b{n})"
 _OF_FLOAT = {"mean": "x + 1j", "sum": "x", "min": "x", "max": "x", "std": "(1, x, x - x, x - x)"}
 """Source for the accumulator of one float `x`, which saves two calls."""
+QUICK_RESULTS = {
+    "mean": "a{n}.real / a{n}.imag if type(a{n}) is complex and a{n} else result{n}(a{n})",
+    "previous": "a{n}[0]",
+}
+"""Source for the result of what a frame has seen, which saves a call."""
 
 
 @dataclass(slots=True)
@@ -208,7 +213,7 @@ def _packed_mean(mean: Any) -> Fold[Any, Any]:
         mean,
         step=lambda initial, item: packed(mean.step(initial, item)),
         merge=lambda one, other: packed(mean.merge(unpacked(one), unpacked(other))),
-        result=lambda kept: kept.real / kept.imag if type(kept) is complex and kept else mean.result(unpacked(kept)),
+        result=lambda kept: mean.result(unpacked(kept)),
     )
     return packing
 

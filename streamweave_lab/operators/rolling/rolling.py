@@ -41,7 +41,7 @@ from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.reshaping.base import Row, row_of
-from streamweave_lab.operators.rolling.frames import Frame, FrameFunctions, Values, column_of
+from streamweave_lab.operators.rolling.frames import QUICK_RESULTS, Frame, FrameFunctions, Values, column_of
 from streamweave_lab.operators.values.copies import copy_state, returns_copy
 from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
 from streamweave_lab.operators.windows.folds.reads import reads_of
@@ -194,7 +194,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         """With `expire_after`: the newest event time of each key."""
         self._most_frames = _FEW_KEYS
         """With more frames than this, the old ones are looked for."""
-        self._row_maker = self._layout.maker(copy=None, fills=True)
+        self._row_maker = self._layout.maker(copy=None, fills=QUICK_RESULTS)
         self._row_maker.read_with(self._fold)
 
     def on_batch(self, port: str, batch: Batch) -> None:
@@ -289,7 +289,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         frames, in_line, overtaken, added = self._frames, self._in_line, self._overtaken, self._added
         add, fill, is_by_time, reach = self._functions.add, self._row_maker.make, self._is_by_time, self._reach
         touch, most = self._key_table.toucher(), self._rows_at_once
-        for _ in range(most):
+        for _ in repeat(None, most):
             if added and not (is_by_time and self._next_time() == added[0][0][0]):  # no further peer follows
                 entry, seen = added.popleft()
                 _, _, key, row, _ = entry

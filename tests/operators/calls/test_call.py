@@ -141,7 +141,7 @@ def test_a_corrected_graph_continues_at_the_item_that_failed(batch):
         return sw.Graph("job", sw.Replay("rows", range(99)) >> sw.Call("call", f, batch=batch) >> sw.Collect("out"))
 
     async def main():
-        with pytest.raises(RunFailedError):
+        with pytest.raises(RunFailedError, match="any item of its batch" if batch else "on item 40"):
             await graph(Service(fails=lambda n, _: 40 in np.ravel(n) and busy()).ask).start().done()
         run = graph(corrected.ask).start(resume=True)
         await run.done()
@@ -320,7 +320,6 @@ def test_a_wrong_number_of_results_fails_the_batch_without_another_attempt(answe
     assert [each.item for each in run["bad"].items] == [5, 6]
     assert f"call got a batch of 2 items and returned {words}; return a list" in str(run["bad"].items[0].error)
     assert run.status().node("call").failed_attempts == 1
-    assert "batch of 2 items" in run["bad"].items[0].error.__notes__[0]
 
 
 # --- Threads ---

@@ -14,7 +14,7 @@ what earlier rows looked like: `_Sum` the type of a sum, and `_ItemColumns` the 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, tzinfo
 from decimal import Decimal
@@ -80,10 +80,13 @@ class RowLayout:
                 if column.startswith(f"{name}_"):
                     raise _clash(owner, column, origin, f"a field of the item {show(name, 80)}")
 
-    def maker(self, *, copy: Callable[[Any], Any] | None, zone: tzinfo = UTC, fills: bool = False) -> RowMaker:
+    def maker(
+        self, *, copy: Callable[[Any], Any] | None, zone: tzinfo = UTC, fills: Mapping[str, str] | None = None
+    ) -> RowMaker:
         """Return what makes the rows of one run. `copy`, if given, copies the values that may change later.
 
-        With `fills`, its function is `make(row, accumulator)`, and puts the columns into that row.
+        With `fills`, its function is `make(row, accumulator)`, and puts the columns into that row. `fills` has
+        quicker source for the results of some built-in aggregates, by the name of their kind.
         """
         moment = lru_cache(maxsize=64)(lambda seconds: as_datetime(seconds, zone))  # panes share their window's times
         # `names` are the globals of the generated function; the user's column names get into it only through these.
@@ -102,6 +105,8 @@ class RowLayout:
                 result = sum_learner.result
             names[f"result{n}"] = result
             value = f"a{n}" if result is None else f"result{n}(a{n})"
+            if fills and part.name in fills:
+                value = fills[part.name].format(n=n)
             # This is a user's fold, which may change its value in place. Built-in folds are `plain` or have a `check`.
             if copy and not part.plain and part.check is None:
                 value = f"copy({value})"
@@ -116,7 +121,7 @@ class RowLayout:
                 spread = learners[name] = _ItemColumns(name)
                 names[f"spread{n}"] = spread.cells
                 cells.append(f"**spread{n}({value})")
-        if fills:
+        if fills is not None:
             return RowMaker(compiled("row, seen", [*lines, *map(_assignment, cells)], names), learners)
         parameters = "key, start, end, seen" if self._timed else "key, seen"
         return RowMaker(compiled(parameters, [*lines, f"return {{{', '.join(cells)}}}"], names), learners)

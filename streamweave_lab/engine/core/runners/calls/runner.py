@@ -280,8 +280,6 @@ class CallRunner(OvertakingRunner):
         wait = self.node._wait_after(failed.error, failed.number)
         really_wait(max(asked, wait or 0.0))
         if wait is None:
-            if len(failed.members) > 1:
-                failed.error.add_note(f"The call had a batch of {len(failed.members):,} items; any may be the cause.")
             return False
         due = now + (asked or wait)
         self._last_retry = max(self._last_retry, due)
