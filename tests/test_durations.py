@@ -62,6 +62,8 @@ def test_what_is_no_duration_is_refused_with_its_place_and_the_remedy(duration, 
 INSTANTS = {"time", "times", "frontier", "now", "when", "instant", "until", "taken_at"}
 OTHER_NUMBERS = {"speed", "share", "shares", "ge", "gt", "le", "lt"}
 NO_DURATIONS = {
+    "Call.__init__ backoff",  # a factor
+    "Call.__init__ rate",  # calls a second
     "HTTP.__init__ start",  # a cursor
     "Kafka.__init__ start",  # a moment
     "Redis.__init__ start",  # a moment

@@ -79,7 +79,8 @@ class _TimedEnd(ABC, Generic[Report]):
         core.end_sources(suspend=self.verb == "suspend")
         if self._was_paused:  # after the sources have ended, so that nothing new comes in
             core.resume()
-        core.restarts.restart_now()
+        if core.restarts.backoffs:
+            core.restarts.restart_now()
 
     def _deliver(self, report: Report) -> None:
         self._force_timer.cancel()

@@ -13,7 +13,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from streamweave_lab.grouping import totals
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.lateness.figures import LateFigures
 
@@ -178,7 +177,11 @@ def summed(losses: Iterable[Loss]) -> tuple[Loss, ...]:
 
 def by_the_end(losses: Iterable[Loss]) -> dict[str, int]:
     """Return by place the items that were dropped because the run ended. Only these decide about exit codes."""
-    return totals((loss.place, loss.items) for loss in losses if loss.cause in ("end", "pipe"))
+    dropped: dict[str, int] = {}
+    for loss in losses:
+        if loss.cause in ("end", "pipe"):
+            dropped[loss.place] = dropped.get(loss.place, 0) + loss.items
+    return dropped
 
 
 def total_of(losses: Iterable[Loss]) -> int:

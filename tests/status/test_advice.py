@@ -300,3 +300,19 @@ def test_the_offer_of_a_lag_goes_away_when_items_no_longer_come_late() -> None:
     async def _(run: Any, _: Advice) -> None:
         await asyncio.sleep(65)
         assert run.advice() == ()
+
+
+def test_the_fixed_cost_of_the_turns_of_a_filter_is_not_named_as_the_next_limit(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def costly_turn(node: Any, port: str, batch: Any) -> None:
+        node.clock.move_to(node.clock.now() + 0.001)
+        node.send("out", batch.items)
+
+    monkeypatch.setattr(sw.Filter, "on_batch", costly_turn)
+    rows = sw.Replay("rows", [{"n": 1}] * 1000) >> sw.Filter("valid", sw.col("n") > 0)
+
+    @with_offer(sw.Graph("g", rows >> sw.Call("tax", _call, concurrency=4) >> sw.Count("done")))
+    async def _(run: Any, _: Advice) -> None:
+        assert run.status().node("valid").load > 0
+        assert run.status().node("tax").full_slots.next_limit is None

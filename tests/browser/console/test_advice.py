@@ -157,3 +157,16 @@ def test_late_rows_are_cured_in_the_tab_late(lab: Lab) -> None:
     expect(console.locator(".sw-reasons")).to_be_hidden()  # it no longer says to raise the lag
     assert book.problems == []
     book.shut_down()
+
+
+@pytest.mark.long
+def test_the_lag_of_a_set_time_is_raised_in_the_tab_late(lab: Lab) -> None:
+    timed = 'every=1 / 300) >> sw.SetTime("timed", time="at", lag=5)'
+    book, console = shown(lab, LATE_ROWS.replace('time="at", lag=5, speed=60)', timed))
+    console.get_by_role("button", name="Late?").click()
+    console.page.mouse.move(0, 0)
+    console.locator(".sw-late").get_by_role("button", name="Raise lag to 65 s").click()
+    expect(console.locator(".sw-strip [data-stage=helped]")).to_contain_text("late items")
+    expect(console.locator(".sw-advice code").first).to_contain_text('SetTime("timed"')
+    book.screenshot("set-time-late", console)
+    book.shut_down()
