@@ -70,6 +70,13 @@ NOT_COMPARED = {
     "test_the_remedy_of_the_warning_works",
     "test_the_traceback_of_a_failure_still_shows_where_it_was_raised_and_with_what",
     "test_types_are_a_reason_for_rows",
+    # The running totals of different keys meet in another order. See docs/operate/runs.md.
+    "test_a_node_that_counts_each_total_is_named_unless_that_is_meant",
+    "test_the_remedy_for_a_ranking_gives_each_player_one_place",
+    # The results are threads, or have a time of the real clock.
+    "test_a_plain_function_runs_in_as_many_threads_as_the_concurrency_which_end_with_the_run",
+    "test_missing_and_future_times_leave_by_error_and_close_no_window",
+    "test_run_to_end_does_not_skip_the_backoff_of_a_function_that_uses_a_socket",
     # Its Zip is stuck only in a run without checkpoints.
     "test_in_a_run_uneven_branches_do_not_fill_the_memory_and_the_edges_that_wait_are_named",
     # No two runs give the same: the items have the id of the process, or the load of the machine.
