@@ -82,7 +82,7 @@ frame.back = None
 """
 
 _MERGE_OF_MEANS = "a{n} + b{n} if type(a{n}) is type(b{n}) is complex else merge{n}(a{n}, b{n})"
-_OF_FLOAT = {"mean": "x + 1j", "sum": "x", "min": "x", "max": "x", "std": "(1, x, x - x, x - x)"}
+_OF_FLOAT = {"mean": "1j + x", "sum": "x", "min": "x", "max": "x", "std": "(1, x, x - x, x - x)"}
 """Source for the accumulator of one float `x`, which saves two calls."""
 QUICK_RESULTS = {
     "mean": "a{n}.real / a{n}.imag if type(a{n}) is complex and a{n} else result{n}(a{n})",
@@ -116,7 +116,7 @@ class Frame:
 
 
 class FrameFunctions:
-    """What some folds do with frames."""
+    """The generated functions that keep the frames of some folds up to date."""
 
     def __init__(self, folds: Aggregates) -> None:
         self.folds = {name: _packed_mean(fold) if fold.name == "mean" else fold for name, fold in folds.items()}

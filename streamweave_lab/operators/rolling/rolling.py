@@ -106,7 +106,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
     `expire_after` forgets a key that has had no row for that many seconds of the run's clock, unless one still waits.
     With a duration for `over` and no `sw.previous`, keys whose rows are too old to count are forgotten anyway.
 
-    Raises: GraphError if `aggregates` is no dict of folds, or `over`, `every` or `hold` is out of range.
+    Raises: GraphError if `aggregates` is not a dict of folds, or `over`, `every` or `hold` is out of range.
     """
 
     late: Out[Any]
