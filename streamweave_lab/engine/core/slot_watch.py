@@ -216,8 +216,8 @@ class SlotWatch:
 def _seconds_for_items(runner: NodeRunner, seconds: float, items: int) -> float:
     """Return the part of a node's `seconds` of work that would grow with its `items`.
 
-    With more items a node on the loop gets larger batches, so the fixed cost of its turns is no limit. Without code of
-    the user's, that cost is nearly all that it has beside slow calls.
+    A node on the loop takes more items in larger batches, so the fixed cost of its turns does not grow. If the node
+    runs no code of the user's, the rest is too small to matter next to slow calls.
     """
     if runner.slot_count:
         return seconds

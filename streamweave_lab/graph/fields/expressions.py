@@ -49,7 +49,7 @@ _HINT_BY_FOREIGN_METHOD = {
 }
 """Advice for users who try a method of pandas or Polars, by the name of that method."""
 _FORMATTED = re.compile(r"(?<![A-Za-z])(?:col|setting)\('[^']+'\)")
-"""What an f-string, `format` or `str` leaves of an expression."""
+"""Matches an expression that an f-string, `format` or `str` has turned into text."""
 _MAX_DIGITS = 22
 """The most digits for `round`. Up to here, a float holds a power of ten exactly."""
 MAX_DEPTH = 100

@@ -48,7 +48,7 @@ class SetTimeRunner(StampingRunner):
         """Do nothing: the watermarks of the inputs are about the former event times."""
 
     def promise(self, idle: bool) -> None:
-        """Do nothing, for the same reason."""
+        """Do nothing: this node makes its watermarks from its items, and passes none on."""
 
     def expects_items(self) -> bool:
         """Return whether a source before it has items, or a step is still to pass some on."""

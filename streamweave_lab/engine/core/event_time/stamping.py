@@ -80,8 +80,10 @@ class StampingRunner(NodeRunner):
         self.deliveries = 0
         """How often the source has sent items."""
 
+    # The runners of sources and of SetTime each answer these three.
+
     def expects_items(self) -> bool:
-        """Return whether items are known to be on their way, so that a lack of them is no silence. From any thread."""
+        """Return whether items are known to be on their way. The node is not silent then. From any thread."""
         raise NotImplementedError
 
     def _is_held(self) -> bool:

@@ -303,7 +303,7 @@ def count_distinct(f: Callable[[S], Any] | Names) -> Fold[S, int]:
 
 
 def _asking_for_keywords(make: Callable[..., Fold[Any, Any]]) -> Callable[..., Fold[Any, Any]]:
-    """Let `max_by` or `min_by` warn of two arguments without names, whose order SQL reads the other way round."""
+    """Add a warning to `max_by` or `min_by` for two positional arguments, because SQL has the opposite order."""
 
     @wraps(make)
     def checked(*args: Any, **kwargs: Any) -> Fold[Any, Any]:

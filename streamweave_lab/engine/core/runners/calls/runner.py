@@ -68,7 +68,7 @@ class CallRunner(OvertakingRunner):
         self._pace: Pace | None = None
         self._away_until = -inf
         """The time that a server's Retry-After has named."""
-        self._dared = inf
+        self._slow_start_calls = inf
         """The most calls at once. After a Retry-After it begins at 1, or the same burst would be refused again."""
         self._last_retry = -inf
         self._full_at = self._paced_until = -inf
@@ -87,7 +87,7 @@ class CallRunner(OvertakingRunner):
 
     @property
     def done(self) -> int:
-        """Items that have one of these."""
+        """Items that have a result or their last error. The base class would count attempts."""
         return max(0, self.items_in["in"] - self.taken_earlier - self._unfinished)
 
     @property
@@ -185,7 +185,7 @@ class CallRunner(OvertakingRunner):
         self._cancel_timer()
         core = self.core
         self.is_stuck = self._seconds_to_wait(core.clock.now()) > _LONG_WAIT_SECONDS
-        while (self._queued or self._resting) and len(self._begun) < min(self.slot_count, self._dared):
+        while (self._queued or self._resting) and len(self._begun) < min(self.slot_count, self._slow_start_calls):
             if core.paused or self.is_cancelled:
                 return
             now = core.clock.now()
@@ -206,7 +206,7 @@ class CallRunner(OvertakingRunner):
             super()._give_to_workers([attempt])
 
     def _seconds_to_wait(self, now: float) -> float:
-        """Return for how long the last item must wait at least, for the server, for its retry or for the rate."""
+        """Return the longest wait that a Retry-After, a retry or the rate now causes for an item."""
         seconds = max(self._away_until, self._last_retry) - now
         if self._pace is None or not self._queued:
             return seconds
@@ -257,7 +257,7 @@ class CallRunner(OvertakingRunner):
             self._full_at = self.core.clock.now()
         del self._begun[attempt]
         if self.core.clock.now() + _TICK >= self._away_until:
-            self._dared += 1
+            self._slow_start_calls += 1
         if attempt.error is None or not self._try_later(attempt):
             self._unfinished -= len(attempt.members)
             for slot, result in zip_longest(attempt.members, attempt.result or ()):
@@ -276,7 +276,7 @@ class CallRunner(OvertakingRunner):
             self.tell("node.retrying", message, "warning")
         if asked:
             self._away_until = max(self._away_until, now + asked)
-            self._dared = 1
+            self._slow_start_calls = 1
         wait = self.node._wait_after(failed.error, failed.number)
         really_wait(max(asked, wait or 0.0))
         if wait is None:
