@@ -9,7 +9,6 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
-from threading import RLock
 from typing import Protocol
 
 UTC_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -28,44 +27,13 @@ class Clock(Protocol):
         """Return seconds since 1970-01-01 UTC, for people and logs."""
 
 
-class FineTime:
-    """Precise monotonic seconds for systems whose `time.monotonic` is coarse: 15.6 ms on Windows before Python 3.13.
-
-    Such a tick is too long to measure the scheduler's time slices, so this class advances by a `fine` clock. But
-    asyncio sets its timers by the `coarse` clock, and fires them up to one `tick` early. So the result is kept one to
-    three ticks ahead of the coarse clock: when a timer fires, `now()` has then reached the instant it was set for.
-    """
-
-    def __init__(self, coarse: Callable[[], float], tick: float, fine: Callable[[], float]) -> None:
-        self._read_coarse = coarse
-        self._read_fine = fine
-        self._tick_seconds = tick
-        self._lock = RLock()  # reentrant, because a signal handler may read the time during a call of `now`
-        self._now = coarse() + tick
-        self._fine_at_last_call = fine()
-
-    def now(self) -> float:
-        """Return the monotonic seconds. The two clocks may drift apart, so each call corrects by the coarse one."""
-        with self._lock:
-            earliest = self._read_coarse() + self._tick_seconds
-            latest = earliest + 2 * self._tick_seconds
-            fine_before = self._fine_at_last_call
-            self._fine_at_last_call = self._read_fine()
-            advanced = self._now + (self._fine_at_last_call - fine_before)
-            self._now = min(max(advanced, earliest), latest)
-            return self._now
-
-
 def _choose_monotonic_clock() -> Callable[[], float]:
-    """Return `time.monotonic` if it can tell microseconds apart, or else a precise substitute."""
-    tick = time.get_clock_info("monotonic").resolution
-    if tick <= 1e-6:
-        return time.monotonic
-    return FineTime(time.monotonic, tick, time.perf_counter).now
+    """Return a clock that is fine enough for time slices. On Windows before Python 3.13, `time.monotonic` is not."""
+    return time.monotonic if time.get_clock_info("monotonic").resolution <= 1e-6 else time.perf_counter
 
 
 class SystemClock:
-    """The machine's clock. Timers of asyncio can be set for instants of `now`."""
+    """The machine's clock. An event loop may have another, so give it durations, and never instants of `now`."""
 
     now = staticmethod(_choose_monotonic_clock())
     wall = staticmethod(time.time)

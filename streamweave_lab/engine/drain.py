@@ -16,6 +16,7 @@ from math import inf
 from typing import ClassVar, Generic, TypeVar
 
 from streamweave_lab.actor import ACTING
+from streamweave_lab.engine.core.interfaces import Timer
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.execution import Execution
@@ -38,7 +39,7 @@ class _TimedEnd(ABC, Generic[Report]):
 
     verb: ClassVar[str]
     """Either "drain" or "suspend"."""
-    _force_timer: asyncio.TimerHandle
+    _force_timer: Timer
     """Calls `_end_by_force` when the time is up. Set by `_start`."""
 
     def __init__(self, run: Execution, timeout: float) -> None:
@@ -60,14 +61,18 @@ class _TimedEnd(ABC, Generic[Report]):
 
     def hurry(self, timeout: float) -> None:
         """Shorten the time that is left to `timeout` seconds. Call this on the run's loop."""
-        if self.report is None and self._loop.time() + timeout < self._force_timer.when():
+        shortened = self._run.core.clock.now() - self.began + timeout
+        if self.report is None and shortened < self.timeout:
             self._force_timer.cancel()
-            self.timeout = self._run.core.clock.now() - self.began + timeout
-            self._force_timer = self._loop.call_later(timeout, self._end_by_force)
+            self.timeout = shortened
+            self._set_force_timer()
+
+    def _set_force_timer(self) -> None:
+        self._force_timer = self._run.core.host.call_at(self.began + self.timeout, self._end_by_force)
 
     def _start(self, *, at_once: bool = False) -> None:
         """Set the timer for the time limit, and end the sources."""
-        self._force_timer = self._loop.call_later(self.timeout, self._end_by_force)
+        self._set_force_timer()
         if at_once:
             self._end_sources()
         else:  # so that a run that was started just now still takes its first items, in the turn that is due

@@ -19,8 +19,9 @@ from weakref import WeakValueDictionary
 from streamweave_lab.actor import ACTING, NOBODY
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.engine.core.failures.interrupts import Guard, node_at_work
-from streamweave_lab.engine.core.interfaces import Fact
+from streamweave_lab.engine.core.interfaces import Fact, Timer
 from streamweave_lab.engine.core.turns import Core
+from streamweave_lab.engine.timers import LoopTimer, clock_of, delays_until
 from streamweave_lab.graph.items.gc_pacing import Thresholds, collect_as_before, collect_less_often
 
 SLICE_SECONDS = 0.002
@@ -101,9 +102,11 @@ class Scheduler:
             self.occupied |= HURRIED
             self.loop.call_soon(self._clear_hurried)
 
-    def call_at(self, when: float, callback: Callable[[], None]) -> asyncio.TimerHandle:
-        """Call back at `when` on the loop's clock."""
-        return self.loop.call_at(when, callback)
+    def call_at(self, when: float, callback: Callable[[], None]) -> Timer:
+        """Call back when the clock shows `when`, and never before."""
+        if self.clock is SYSTEM_CLOCK:
+            return LoopTimer(self.loop, self.clock, when, callback)
+        return self.loop.call_at(when, callback)  # a virtual clock is the loop's own, and jumps to that very instant
 
     def current(self) -> str | None:
         """Return the name of the node whose turn it is, to report what blocks the loop."""
@@ -212,7 +215,11 @@ def in_kernel() -> bool:
 
 async def is_set_within(seconds: float | None, wakeup: asyncio.Event) -> bool:
     """Wait for the flag, for at most this many seconds; None sets no limit. Return whether it was set."""
-    with suppress(TimeoutError):
-        async with asyncio.timeout(seconds):
-            return await wakeup.wait()
+    if seconds is None:
+        return await wakeup.wait()
+    clock = clock_of(asyncio.get_running_loop())
+    for delay in delays_until(clock.now() + seconds, clock):
+        with suppress(TimeoutError):
+            async with asyncio.timeout(delay):
+                return await wakeup.wait()
     return False

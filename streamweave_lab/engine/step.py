@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from math import inf
 
@@ -34,6 +34,7 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.engine.readings.unvalidated import document
+from streamweave_lab.engine.timers import sleep_until
 from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.status.document import PauseStatus
 
@@ -274,7 +275,7 @@ class Stepper:
             # No source has items. Wait for one that soon may, or jump to the next paced item, or give up.
             next_poll_at = min((runner.wait_until or inf for runner in on_real_clock), default=inf)
             if next_poll_at <= give_up_at:
-                await asyncio.sleep(max(0.0, next_poll_at - clock.now()))
+                await sleep_until(next_poll_at, clock)
             elif clock.now() < self._deadline and self._jump(candidates):
                 await asyncio.sleep(_BETWEEN_JUMPS if has_jumped else 0)
                 has_jumped = True
@@ -344,9 +345,11 @@ class Stepper:
                 names = ", ".join(runner.node.name for runner in in_flight)
                 return f"the time is up, and {names} has items in flight"
             self._has_work.clear()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(self._deadline - core.clock.now()):
-                    await self._has_work.wait()
+            timer = self.call_at(self._deadline, self.wake)
+            try:
+                await self._has_work.wait()
+            finally:
+                timer.cancel()
         return why
 
     def _interrupted(self) -> str | None:

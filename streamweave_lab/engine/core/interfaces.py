@@ -65,7 +65,7 @@ class Host(Protocol):
         """Give the core a turn now, or soon if the host is occupied."""
 
     def call_at(self, when: float, callback: Callable[[], None]) -> Timer:
-        """Call `callback` at `when`, on the core's clock."""
+        """Call `callback` when the core's clock shows `when`. It is never early, except by the rounding of floats."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -43,6 +43,7 @@ from streamweave_lab.engine.reconfigure.target import ConfigTarget, Proposal, Re
 from streamweave_lab.engine.reconfigure.unused_fields import describe_ineffective_changes
 from streamweave_lab.engine.reconfigure.verify import Health, Verdict, baseline, regressions
 from streamweave_lab.engine.reports import Reloaded
+from streamweave_lab.engine.timers import sleep_until
 from streamweave_lab.errors import ConfigError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import show_error
@@ -443,8 +444,8 @@ class Changes:
         if refusals or seconds <= 0:
             return Verdict(0.0, worse=refusals)
         at_change = target.health()
-        while (left := began + seconds - self._clock.now()) > 0:
-            await asyncio.sleep(min(left, _POLL_SECONDS))
+        while (now := self._clock.now()) < began + seconds:
+            await sleep_until(min(now + _POLL_SECONDS, began + seconds), self._clock)
             passed = self._clock.now() - began
             state = self._run.lifecycle.state
             if state is State.FAILED:

@@ -17,11 +17,11 @@ from contextvars import copy_context
 from types import FrameType
 from typing import Any, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.failures import clean_ups
 from streamweave_lab.engine.event_loop import Scheduler, install_scheduler
 from streamweave_lab.engine.starting.real_waits import module_of
 from streamweave_lab.engine.starting.virtual_time import LONGEST_SLEEP, VirtualLoop
+from streamweave_lab.engine.timers import clock_of
 from streamweave_lab.graph.node import Node
 
 T = TypeVar("T")
@@ -139,7 +139,7 @@ class _CallersContextScheduler(Scheduler):
     """Runs the nodes in one copy of the caller's context variables, and not in those of whatever woke the scheduler."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        super().__init__(loop, loop.clock if isinstance(loop, VirtualLoop) else SYSTEM_CLOCK)
+        super().__init__(loop, clock_of(loop))
         self._context = copy_context()
 
     def _turn(self) -> None:

@@ -49,6 +49,7 @@ from streamweave_lab.engine.resuming.describe_changes import warn_under_the_cell
 from streamweave_lab.engine.resuming.resume import CheckpointOptions
 from streamweave_lab.engine.starting.calling_thread import interruptible
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
+from streamweave_lab.engine.timers import clock_of
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.outages import impatiently, is_locked_or_away, without_waiting
@@ -103,7 +104,7 @@ def open_shard(
     Until its `gate` is set, it changes nothing outside. If it cannot begin, it is returned as a failed run.
     """
     loop = asyncio.get_running_loop()
-    clock = _clock_of(loop)
+    clock = clock_of(loop)
     where = "virtual" if isinstance(loop, VirtualLoop) else "loop"
     host = host or scheduler_of(loop, clock)
     run = LocalRun(Execution(graph, config, clock, host, where=where, loop=loop, batch_size=batch_size), writer)
@@ -136,7 +137,7 @@ class StartOptions:
 
     def create_run_on(self, loop: asyncio.AbstractEventLoop, batch_size: int | None = None) -> LocalRun:
         """Return a run for this loop, not started yet."""
-        clock = _clock_of(loop)
+        clock = clock_of(loop)
         return self.create_run(clock, scheduler_of(loop, clock), loop, batch_size)
 
     def create_run(
@@ -199,10 +200,6 @@ def _keep_work(execution: Execution, end: Callable[[Kept], None]) -> None:
     from streamweave_lab.engine.replacing.after_failure import keep_work  # most runs never fail
 
     keep_work(execution, end)
-
-
-def _clock_of(loop: asyncio.AbstractEventLoop) -> Clock:
-    return loop.clock if isinstance(loop, VirtualLoop) else SYSTEM_CLOCK
 
 
 def _leave_queue(execution: Execution, queue: QueueRunner) -> None:

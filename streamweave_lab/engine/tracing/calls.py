@@ -14,6 +14,7 @@ from typing import Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_by
 from streamweave_lab.engine.starting.calling_thread import _real_loop, _running_loop_set_aside
+from streamweave_lab.engine.timers import sleep_until
 from streamweave_lab.errors import user_failure
 from streamweave_lab.operators.calls.pace import Pace
 
@@ -44,7 +45,7 @@ class BlockingCalls:
                     raise
 
     async def _attempt(self, item: Any) -> Any:
-        await asyncio.sleep(self._next - SYSTEM_CLOCK.now())
+        await sleep_until(self._next, SYSTEM_CLOCK)
         self._next = SYSTEM_CLOCK.now() + self._interval
         call = asyncio.create_task(self._caller.attempt([item]))
         await asyncio.wait([call], timeout=self._node._call_timeout)
