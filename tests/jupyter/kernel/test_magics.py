@@ -21,12 +21,13 @@ def endless(name):
 
 class Settings(sw.Config):
     speed: float = sw.live(1.0, gt=0)
+"""
 
+SETTINGS = """
 open("settings.toml", "w").write("schema_version = 1\\nspeed = 2.0\\n")
 """
 
 FORGET = """
-from streamweave_lab.jupyter.magics import VERBS
 from streamweave_lab.engine import registry
 for each in sw.runs().values():
     await each.stop()
@@ -36,15 +37,21 @@ registry._RUNS.clear()
 
 @pytest.fixture(scope="module", autouse=True)
 def graphs(kernel: Kernel) -> None:
-    assert kernel.cell(SETUP).status == "ok"
+    assert kernel.cell(SETUP + SETTINGS).status == "ok"
+
+
+@pytest.fixture(autouse=True)
+def _leaves_nothing(kernel: Kernel) -> Iterator[None]:
+    """The tests share a kernel, and `%weave` also sees the runs that have ended there."""
+    yield
+    assert kernel.cell(FORGET + SETTINGS).status == "ok"
 
 
 @pytest.fixture
-def flights(kernel: Kernel) -> Iterator[Kernel]:
+def flights(kernel: Kernel) -> Kernel:
     """A kernel in which one run, `flights`, goes on."""
     assert kernel.cell('run = endless("flights").start(Settings.load("settings.toml"))').status == "ok"
-    yield kernel
-    kernel.cell(FORGET)
+    return kernel
 
 
 def test_without_a_run_the_magic_says_how_to_start_one(kernel: Kernel) -> None:
