@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab import connectors, errors, operators
 from streamweave_lab.config.model import Config, live
+from streamweave_lab.extras import optional as _optional
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.checks.familiar_names import hint_for
 from streamweave_lab.graph.completion import complete_nodes as _complete_nodes
@@ -42,7 +43,8 @@ from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Se
 from streamweave_lab.tracebacks.hooks import shorten_tracebacks as _shorten_tracebacks
 from streamweave_lab.tracebacks.script_end import watch_script_end as _watch_script_end
 
-_shorten_tracebacks()
+with _optional("short tracebacks"):
+    _shorten_tracebacks()
 _watch_script_end()
 _complete_nodes()
 

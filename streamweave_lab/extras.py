@@ -1,4 +1,4 @@
-"""Turn the ImportError of an optional dependency into an error that says what to install.
+"""Deal with what is optional: say which extra a feature needs, and go on without a convenience that does not work.
 
 An "extra" is a named group of optional dependencies in pyproject.toml. Code that needs one imports it like this:
 
@@ -8,10 +8,12 @@ An "extra" is a named group of optional dependencies in pyproject.toml. Code tha
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from streamweave_lab.errors import MissingExtraError
+from streamweave_lab.showing import show_error
 
 MODULES: dict[str, tuple[str, ...]] = {
     "cli": ("click", "packaging", "rich", "tomlkit", "yaml"),
@@ -57,3 +59,24 @@ def needing(feature: str, extra: str) -> Iterator[None]:
         if any(f"{module}.".startswith(missing) for module in MODULES[extra]):
             raise MissingExtraError(feature, extra) from error
         raise
+
+
+_SKIPPED: set[str] = set()
+
+
+@contextmanager
+def optional(convenience: str) -> Iterator[None]:
+    """Set up a convenience for notebooks inside this block. If that fails, warn once, and go on without it.
+
+    Hosts of notebooks bring their own versions and subclasses of IPython, ipykernel and ipywidgets. None of them may
+    break the import or a run.
+    """
+    try:
+        yield
+    except Exception as error:
+        if convenience not in _SKIPPED:
+            _SKIPPED.add(convenience)
+            problem = f"streamweave_lab goes on without {convenience}, because of {show_error(error)}"
+            remedy = "results are the same; the extra 'lab' installs versions of Jupyter's packages that fit"
+            with suppress(RuntimeWarning):  # where warnings are errors
+                warnings.warn(f"{problem}; {remedy}", RuntimeWarning, stacklevel=3)

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import re
 import sys
-from functools import cache
+from collections.abc import Callable
 from typing import Any
 
+from streamweave_lab.extras import optional
 from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, Step
@@ -21,20 +22,36 @@ _OFFERED_NODE_NAMES = frozenset({"name", "holds"})
 """The names of `Node` that completion offers. The others are hooks."""
 
 
-@cache  # `%reload_ext` runs the package's __init__ again
 def complete_nodes() -> None:
-    """Add the completion to IPython, if that is running."""
-    shell = running_shell()
-    completer = sys.modules.get("IPython.core.completer")
-    if shell is None or completer is None:
+    """Add the completion to IPython, if that is running. Safe to call twice."""
+    if (shell := running_shell()) is not None:
+        add_completion(shell, "sw.nodes", "property", lambda line: completions(line, shell.user_ns))
+
+
+def add_completion(shell: Any, identifier: str, kind: str, find: Callable[[str], tuple[str, list[str]]]) -> None:
+    """Let `shell` offer what `find` returns for a line: its unfinished word, and the words that it could become.
+
+    This replaces an earlier completion with the same `identifier`. Before IPython 8.6 it does nothing.
+    """
+    completer: Any = sys.modules.get("IPython.core.completer")
+    if not hasattr(completer, "context_matcher"):
         return
 
     def match(context: Any) -> dict[str, Any]:
-        prefix, names = completions(context.text_until_cursor, shell.user_ns)
-        found = [completer.SimpleCompletion(name, type="property") for name in names]
+        prefix, words = find(context.text_until_cursor)
+        found = [completer.SimpleCompletion(word, type=kind) for word in words]
         return {"completions": found, "matched_fragment": prefix, "suppress": bool(found)}
 
-    shell.Completer.custom_matchers.append(completer.context_matcher(identifier="sw.nodes")(match))
+    remove_completion(shell, identifier)
+    with optional("tab completion"):
+        shell.Completer.custom_matchers.append(completer.context_matcher(identifier=identifier)(match))
+
+
+def remove_completion(shell: Any, identifier: str) -> None:
+    """Undo `add_completion`, if it has added one."""
+    with optional("tab completion"):
+        matchers = shell.Completer.custom_matchers
+        matchers[:] = [each for each in matchers if getattr(each, "matcher_identifier", None) != identifier]
 
 
 def completions(line: str, variables: dict[str, Any]) -> tuple[str, list[str]]:

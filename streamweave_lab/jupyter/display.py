@@ -14,7 +14,7 @@ from weakref import WeakKeyDictionary
 from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.errors import MissingExtraError
-from streamweave_lab.extras import needing
+from streamweave_lab.extras import needing, optional
 from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.jupyter.lab.pictures import MARK, WIDGET
 from streamweave_lab.jupyter.static_view import picture, static_view
@@ -57,7 +57,7 @@ def run_bundle(run: Run) -> tuple[dict[str, Any], dict[str, Any]]:
     html = static_view(status, failure_help(run, status))
     data: dict[str, Any] = {"text/plain": run_text(status, elsewhere=elsewhere), "text/html": html}
     if in_kernel():
-        with suppress(MissingExtraError):  # without widgets the kernel shows the HTML
+        with optional("the live console"), suppress(MissingExtraError):  # without widgets the kernel shows the HTML
             data[WIDGET] = {"version_major": 2, "version_minor": 0, "model_id": console(run).model_id}
     return data, {}
 

@@ -16,17 +16,20 @@ from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.registry import active_runs, runs
 from streamweave_lab.engine.replacing.notebook_edits import watch_cells
 from streamweave_lab.errors import AbandonedError, IllegalMoveError
+from streamweave_lab.extras import optional
+from streamweave_lab.graph.completion import add_completion, remove_completion
 from streamweave_lab.jupyter.lab.kernel import leave_pictures, listen
-from streamweave_lab.jupyter.magics import WeaveMagics, weave_matcher
+from streamweave_lab.jupyter.magics import WeaveMagics, complete_here
 from streamweave_lab.status.losses import losses_text
+
+_COMPLETION = "streamweave_lab.weave"
 
 
 def load_ipython_extension(shell: Any) -> None:
     """Add the magic `%weave` with its tab completion, and end runs when the kernel shuts down. Safe to call twice."""
     shell.register_magics(WeaveMagics)
     watch_cells(shell)  # notice edited cells
-    if weave_matcher not in shell.Completer.custom_matchers:
-        shell.Completer.custom_matchers.append(weave_matcher)
+    add_completion(shell, _COMPLETION, "weave", complete_here)
     if hasattr(shell, "kernel"):
         hook_shutdown(shell.kernel)
         listen()  # answer JupyterLab's side panel
@@ -35,8 +38,7 @@ def load_ipython_extension(shell: Any) -> None:
 def unload_ipython_extension(shell: Any) -> None:
     """Remove what `load_ipython_extension` has added. Runs continue."""
     shell.magics_manager.magics["line"].pop("weave", None)
-    if weave_matcher in shell.Completer.custom_matchers:
-        shell.Completer.custom_matchers.remove(weave_matcher)
+    remove_completion(shell, _COMPLETION)
     if hasattr(shell, "kernel"):
         unhook_shutdown(shell.kernel)
 
@@ -53,6 +55,7 @@ _HOOK_FLAG = "_streamweave_wraps"
 """The attribute by which our `do_shutdown` is recognised."""
 
 
+@optional("ending runs when the kernel shuts down")
 def hook_shutdown(kernel: Any, budget: float = BUDGET) -> None:
     """Make `kernel` end the runs of this process before it shuts down or restarts. Safe to call twice."""
     original = kernel.do_shutdown

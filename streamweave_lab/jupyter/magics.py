@@ -17,7 +17,6 @@ from html import escape
 from math import inf, nan
 from typing import TYPE_CHECKING, Any
 
-from IPython.core.completer import CompletionContext, SimpleCompletion, SimpleMatcherResult, context_matcher
 from IPython.core.error import UsageError
 from IPython.core.magic import Magics, line_magic, magics_class
 
@@ -248,12 +247,9 @@ def _next_words(done: list[str], runs: Collection[str]) -> list[str]:
     return names + (["--timeout"] if verb in _VERBS_WITH_TIMEOUT and "--timeout" not in rest else [])
 
 
-@context_matcher(identifier="streamweave_lab.weave")  # type: ignore[untyped-decorator]  # IPython's has no types
-def weave_matcher(context: CompletionContext) -> SimpleMatcherResult:
-    """Complete a `%weave` line, as a matcher of IPython's completer."""
-    partial_word, words = complete(context.text_until_cursor, _known_runs())
-    completions = [SimpleCompletion(word, type="weave") for word in words]
-    return SimpleMatcherResult(completions=completions, matched_fragment=partial_word, suppress=bool(words))
+def complete_here(before_cursor: str) -> tuple[str, list[str]]:
+    """Return the same as `complete`, for the runs that this kernel knows."""
+    return complete(before_cursor, _known_runs())
 
 
 # --- What a cell shows ---

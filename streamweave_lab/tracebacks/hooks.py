@@ -46,7 +46,7 @@ def _hook_ipython_traceback(shell: Any) -> None:
     @wraps(original)
     def showtraceback(exc_tuple: Any = None, *args: Any, **options: Any) -> Any:
         kind, error, trace = exc_tuple or sys.exc_info()
-        if error is not None and shell.InteractiveTB.mode != "Verbose":
+        if error is not None and getattr(shell.InteractiveTB, "mode", None) != "Verbose":
             exc_tuple = kind, error, _shortened(error, trace)
         return original(exc_tuple, *args, **options)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.extras import needing
+from streamweave_lab.extras import needing, optional
 
 if TYPE_CHECKING:
     from os import PathLike
@@ -65,9 +65,10 @@ def picture_of(traces: list[Any], caller: FrameType | None) -> TracePicture:
 
 def hook_this_kernel() -> None:
     """Have this process, which must be a Jupyter kernel, show its runs and end them when it shuts down."""
-    from streamweave_lab.jupyter import extension
+    with optional("its hooks in the kernel"):
+        from streamweave_lab.jupyter import extension
 
-    extension.hook_this_kernel()
+        extension.hook_this_kernel()
 
 
 def load_extension(ipython: Any) -> None:

@@ -23,6 +23,7 @@ from itertools import count
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from streamweave_lab.engine.any_run import AnyRun
+from streamweave_lab.extras import optional
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.redaction import TELLING_WORDS
 from streamweave_lab.graph.node import Node
@@ -63,10 +64,12 @@ def noting_start(start: Callable[P, R]) -> Callable[P, R]:
         given = {"config": args[1], **options, "resume": None, "replace": None}
         repeated = {name: value for name, value in given.items() if value not in (None, _DEFAULTS.get(name))}
         caller, shell, cells = sys._getframe(2), running_shell(), []
-        if shell is not None and caller.f_globals is shell.user_ns and not caller.f_code.co_flags & CO_OPTIMIZED:
-            # Only functions have that flag, so the caller is a cell.
-            cell = "".join(linecache.getlines(caller.f_code.co_filename))
-            cells = [each for each in shell.history_manager.input_hist_parsed if each.strip() != cell.strip()] + [cell]
+        with optional("quoting cells after a failure"):
+            if shell is not None and caller.f_globals is shell.user_ns and not caller.f_code.co_flags & CO_OPTIMIZED:
+                # Only functions have that flag, so the caller is a cell.
+                cell = "".join(linecache.getlines(caller.f_code.co_filename))
+                history = shell.history_manager.input_hist_parsed
+                cells = [each for each in history if each.strip() != cell.strip()] + [cell]
         run = start(*args, **options)
         run._start = Start(repeated, tuple(cells), caller.f_lineno)
         return run

@@ -19,6 +19,7 @@ from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.readings.read_losses import has_no_viewer
 from streamweave_lab.errors import RunFailedError
+from streamweave_lab.extras import optional
 from streamweave_lab.showing import printable
 from streamweave_lab.tracebacks.debugger import running_shell
 
@@ -49,8 +50,9 @@ def show_failure_if_unseen(run: R) -> R:
         return run
     if _Notebook.cell_context is None:  # the first run of this kernel
         _note_cell()
-        running_shell().events.register("pre_run_cell", _note_cell)
-        running_shell().events.register("post_run_cell", _after_cell)
+        with optional("showing failures below the newest cell"):
+            running_shell().events.register("pre_run_cell", _note_cell)
+            running_shell().events.register("post_run_cell", _after_cell)
     run.on_end(partial(_on_run_end, ref(run)))
     return run
 

@@ -49,10 +49,14 @@ def source_of(file: str) -> Source:
 
 def cell_name(file: str) -> str | None:
     """Return a name such as "cell [3]" if IPython has compiled a cell under this file name; else None."""
-    compiler = getattr(running_shell(), "compile", None)
-    format_code_name = getattr(compiler, "format_code_name", None)
-    if format_code_name is None:
+    if (shell := running_shell()) is None:
         return None
+    format_code_name = getattr(getattr(shell, "compile", None), "format_code_name", None)
+    if format_code_name is None:  # an older IPython, such as 7, has only its history to go by
+        history = getattr(getattr(shell, "history_manager", None), "input_hist_parsed", ())
+        text = "".join(linecache.getlines(file)).strip()
+        number = {cell.strip(): number for number, cell in enumerate(history)}.get(text)
+        return f"cell [{number}]" if text and number else None
     label = format_code_name(file)  # such as ("Cell", "In[3]")
     return f"cell {label[1].removeprefix('In').strip()}" if label else None
 

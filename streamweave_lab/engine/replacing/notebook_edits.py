@@ -12,6 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.core.snapshots.older_classes import warn_of_replaced_classes
+from streamweave_lab.extras import optional
 from streamweave_lab.graph.code.edits import Edits
 from streamweave_lab.operators.map import Map
 from streamweave_lab.tracebacks.debugger import running_shell
@@ -37,6 +38,7 @@ def nodes_with_old_code(run: Lifecycle) -> tuple[str, ...]:
     return () if run.over or (edits := _EDITS_BY_RUN.get(run)) is None else edits.with_old_code
 
 
+@optional("noticing edited cells")
 def watch_cells(shell: Any = None) -> None:
     """Look for edits from now on, if this process has IPython's shell. Safe to call twice."""
     shell = shell or running_shell()
