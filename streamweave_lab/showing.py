@@ -21,7 +21,7 @@ from functools import partial
 from itertools import islice
 from math import isfinite
 from traceback import format_exception, format_tb
-from types import FunctionType, MemberDescriptorType
+from types import FunctionType, MemberDescriptorType, NoneType
 from typing import Any
 
 # --- Values and errors: these functions never raise, and take no longer than the text they return needs ---
@@ -58,7 +58,7 @@ _STRING_TYPES = (str, bytes, bytearray)
 
 
 def show(value: object, limit: int = LONGEST) -> str:
-    """Return at most `limit` characters of the value's `repr`."""
+    """Return at most `limit` characters of the value's `repr`. That of an error shows no more than its own text."""
     return _join_up_to(_repr_fragments(value, limit, _MAX_DEPTH), limit)
 
 
@@ -187,12 +187,26 @@ def _repr_fragments(value: Any, limit: int, depth: int, *, brief: bool = False) 
         if base is tuple and tuple.__len__(value) == 1:
             closing = ",)"
         yield from _bracketed(opening, map(nested, base.__iter__(value)), closing, depth)
-    elif repr_method is BaseException.__repr__:
+    elif issubclass(kind, BaseException) and (text := _text_that_tells_less(value, limit)) is not None:
+        yield f"{kind.__name__}({text!r})"
+    elif repr_method in (BaseException.__repr__, BaseExceptionGroup.__repr__):
         yield from _bracketed(f"{kind.__name__}(", map(nested, value.args), ")", depth)
     elif brief and issubclass(kind, (date, time, timedelta)):
         yield from _own_text_fragments(str, value, limit, depth)
     else:
         yield from _own_text_fragments(repr, value, limit, depth)
+
+
+def _text_that_tells_less(error: BaseException, limit: int) -> str | None:
+    """Return the text that an error's class writes itself, if that leaves out one of the error's arguments.
+
+    Its `repr` would have that argument, which may be a request with its headers.
+    """
+    if type(type(error).__str__) is not FunctionType:
+        return None
+    text = show_text(error, max(limit, LONGEST_ERROR))
+    others = [each for each in error.args if not issubclass(type(each), (int, float, NoneType, BaseException))]
+    return None if all(type(each) is str and each in text for each in others) else text
 
 
 def _plain_row(row: dict[Any, Any], limit: int, *, brief: bool) -> str:

@@ -77,7 +77,7 @@ def to_jsonable(value: Any, *, base64: bool = False) -> Any:
     if isinstance(value, BaseModel):
         return value.model_dump(mode="json")
     if isinstance(value, BaseException):
-        return repr(value)
+        return show(value, _MAX_REPR_LENGTH)
     if base64 and isinstance(value, bytes | bytearray):
         return b64encode(value).decode()
     return _scalar_to_jsonable(value)
@@ -93,6 +93,8 @@ def _scalar_to_jsonable(value: Any) -> Any:
 
 
 def _has_fields(value: Any) -> bool:
+    if isinstance(value, BaseException):  # it is written as text, also if it is a dataclass
+        return False
     return isinstance(value, MAPPINGS) or hasattr(value, "_fields") or is_dataclass(value) or isinstance(value, Struct)
 
 
@@ -121,7 +123,7 @@ def _to_jsonable_leniently(value: Any, ancestor_ids: tuple[int, ...], ids_in_cyc
             return [_to_jsonable_leniently(each, path, ids_in_cycles) for each in value]
         if isinstance(value, BaseModel):  # one field that is NaN must not turn the whole model into text
             return _to_jsonable_leniently(to_jsonable(value), path, ids_in_cycles)
-        plain = show(value, _MAX_REPR_LENGTH) if isinstance(value, BaseException) else to_jsonable(value)
+        plain = to_jsonable(value)
         _encode(plain)  # raises an error for NaN, for example
         return plain
     return repr(value) if type(value) in (bytes, bytearray) else show(value, _MAX_REPR_LENGTH)

@@ -18,6 +18,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from importlib import import_module
 from queue import SimpleQueue
 from timeit import default_timer
@@ -181,20 +182,29 @@ def _error_text(error: BaseException) -> str:
         return type(error).__name__
 
 
-def _portable(error: BaseException) -> BaseException:
-    """Return an error that survives pickling: this one if possible, else a RuntimeError that describes it.
+def _portable(error: BaseException) -> Any:
+    """Return what is unpickled as this error: itself if its text survives that, else the error as a store keeps it.
 
     Its traceback becomes a note, because pickling loses the traceback itself.
     """
     traceback_text = "".join(traceback.format_exception(error))[-_MAX_TRACEBACK_CHARACTERS:].rstrip()
-    for candidate in (error, RuntimeError(f"{type(error).__name__}: {_error_text(error)}")):
-        try:
-            candidate.add_note(f"In worker process {os.getpid()}:\n{traceback_text}")
-            pickle.loads(_dump(candidate))  # noqa: S301 - our own bytes
-        except BaseException:  # noqa: S112 - try the simpler one
-            continue
-        return candidate
+    with suppress(BaseException):
+        error.add_note(f"In worker process {os.getpid()}:\n{traceback_text}")
+    for candidate in (error, _AsStored(error)):
+        with suppress(BaseException):  # try the simpler one
+            if _error_text(pickle.loads(_dump(candidate))) == _error_text(error):  # noqa: S301 - our own bytes
+                return candidate
     return RuntimeError(f"{type(error).__name__}, which cannot be sent back from a worker process")
+
+
+class _AsStored:
+    """Is unpickled as an error without the attributes that cannot be stored."""
+
+    def __init__(self, error: BaseException) -> None:
+        self._error = error
+
+    def __reduce__(self) -> Any:
+        return import_module("streamweave_lab.state.codec.codec").reduced_error(self._error)
 
 
 def _dump(content: Any) -> bytes:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from io import BytesIO
 from typing import Any
 
+from streamweave_lab.state.codec.codec import reduced_error
 from streamweave_lab.state.codec.objects import make_known
 
 
@@ -36,7 +37,7 @@ class SentClasses:
 
         class Finder(cloudpickle.Pickler):  # type: ignore[misc] # cloudpickle has no types
             def reducer_override(self, obj: Any) -> Any:
-                reduced = super().reducer_override(obj)
+                reduced = reduced_error(obj) if isinstance(obj, BaseException) else super().reducer_override(obj)
                 if isinstance(obj, type) and reduced is not NotImplemented:  # NotImplemented: sent by name
                     names[obj] = obj.__qualname__
                 return reduced

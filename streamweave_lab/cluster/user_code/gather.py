@@ -27,6 +27,7 @@ from streamweave_lab.graph.code.instructions import instructions_of, with_inner
 from streamweave_lab.graph.code.origins import is_installed
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.grouping import grouped
+from streamweave_lab.state.codec.codec import reduced_error
 
 _NEVER_SENT = frozenset(
     {__name__.partition(".")[0], "__main__", "cloudpickle", "dask", "distributed", *sys.stdlib_module_names}
@@ -78,7 +79,7 @@ def pack_with_code(value: object, graph: Graph) -> tuple[bytes, UserCode]:
                 files.add(obj.co_filename)
                 make, fields = self.dispatch_table[CodeType](obj)  # how cloudpickle would rebuild it
                 return make, tuple(obj.co_filename if _is_placeholder(each) else each for each in fields)
-            reduced = super().reducer_override(obj)
+            reduced = reduced_error(obj) if isinstance(obj, BaseException) else super().reducer_override(obj)
             if isinstance(obj, ModuleType):
                 module_names.add(obj.__name__)
             elif reduced is NotImplemented and callable(obj):  # only its name is sent

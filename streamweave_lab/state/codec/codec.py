@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import pickle
 from collections.abc import Iterable
+from functools import partial
 from io import BytesIO
 from pkgutil import resolve_name
 from types import FunctionType
@@ -20,7 +21,7 @@ from typing import Any
 import msgspec
 
 from streamweave_lab.errors import StateError, user_failure
-from streamweave_lab.installation import PACKAGE, VERSION, upgrade_advice
+from streamweave_lab.installation import VERSION, upgrade_advice
 from streamweave_lab.showing import show_error, show_text
 from streamweave_lab.state.class_names import lasting_name, today_name
 from streamweave_lab.state.codec.objects import KINDS_OF_FORMAT_2, NotStorableError, path_to
@@ -38,7 +39,8 @@ def encode(value: Any, *, any_class: bool = False, since: int = 1) -> bytes:
 
     Plain data is None, bool, int, float, complex, str, bytes, list, tuple, dict, set, frozenset, deque, array, dates,
     times, Decimal, Fraction, UUID, Enum members, dataclasses, named tuples, pydantic models, msgspec Structs,
-    exceptions (without their traceback), and the scalars, arrays and tables of NumPy and pandas, nested in any way.
+    exceptions, and the scalars, arrays and tables of NumPy and pandas, nested in any way. An exception keeps its type
+    and text. It loses its traceback and causes, and each attribute that is not plain data, is huge or may be secret.
     `any_class` also accepts classes that `decode` could not find by their names. Releases from before the format
     `since` refuse the data, which is for values that they would misunderstand.
 
@@ -82,9 +84,10 @@ def decode(data: bytes, *, classes: Iterable[type] = ()) -> Any:
 
 def encode_pickled(value: Any) -> bytes:
     """Pickle a value, for a node with `pickled_state = True`. Raises: StateError."""
+    file = BytesIO()
     try:
-        data = pickle.dumps(value, protocol=5)
-        return _pickled_by_lasting_names(value) if _PACKAGE_PREFIX in data else data
+        _Pickler(file, protocol=5).dump(value)
+        return file.getvalue()
     except user_failure() as error:  # a user's __reduce__ may raise anything
         raise StateError(f"state of type {type(value).__name__} cannot be pickled: {show_text(error)}") from error
 
@@ -99,21 +102,20 @@ def decode_pickled(data: bytes) -> Any:
         raise StateError(f"this pickled state cannot be read: {show_error(error)}") from error
 
 
-_PACKAGE_PREFIX = f"{PACKAGE}.".encode()
-"""A pickle without these bytes has no class of this package."""
-
-
-def _pickled_by_lasting_names(value: Any) -> bytes:
-    """Pickle `value` again, slower, so that versions with this package's classes in other modules can read it too."""
-    file = BytesIO()
-    _Pickler(file, protocol=5).dump(value)
-    return file.getvalue()
+def reduced_error(error: BaseException) -> tuple[Any, ...]:
+    """Return how cloudpickle shall send an exception to another process. Many cannot be pickled, or not unpickled."""
+    return partial(decode, classes=[type(error)]), (encode(error),)
 
 
 class _Pickler(pickle.Pickler):
-    """Pickles each class or function of this package as the call `resolve_name(lasting name)`."""
+    """Pickles each class or function of this package as the call `resolve_name(lasting name)`.
+
+    Exceptions are encoded as in any other state, because many cannot be unpickled or hold secrets.
+    """
 
     def reducer_override(self, value: Any) -> Any:
+        if isinstance(value, BaseException):
+            return decode, (encode(value),)
         name = lasting_name(value) if isinstance(value, type | FunctionType) else ""
         return (resolve_name, (name,)) if name else NotImplemented
 

@@ -1,9 +1,9 @@
 """How the codec stores objects without pickle: it splits each into parts, and builds it again from them.
 
 The codec turns the state of nodes into MessagePack. For each kind of class (dataclass, named tuple, Struct, enum,
-pydantic model, exception) this module makes a splitter and a builder. The class itself is stored once, in a table of
-classes: its kind, its name and the names of its parts. A builder compares those names with the class as it is today,
-gives new fields their defaults, and refuses other changes.
+pydantic model) this module makes a splitter and a builder. The class itself is stored once, in a table of classes: its
+kind, its name and the names of its parts. A builder compares those names with the class as it is today, gives new
+fields their defaults, and refuses other changes. Exceptions are never refused; see `exceptions.py`.
 
 There may be a hundred thousand objects of one class, so everything that depends only on the class is looked up once,
 outside the inner functions `split` and `build`.
@@ -33,6 +33,7 @@ from streamweave_lab.installation import install_command
 from streamweave_lab.showing import show
 from streamweave_lab.state.class_names import first_name, today_name
 from streamweave_lab.state.codec.arrays import build_numpy, build_pandas, split_numpy, split_pandas
+from streamweave_lab.state.codec.exceptions import newest_class, split_error
 
 
 class Code:
@@ -87,6 +88,8 @@ def splitter_for(value: Any, *, any_class: bool = False) -> Splitter:
         raise _unknown_type_error(value)
     if kind in _LIBRARIES:
         return _library_splitter(kind)
+    if kind == "error":
+        return split_error
     if not any_class and _find_class(cls.__module__, cls.__qualname__) is None:
         why = f"its class {cls.__qualname__} could not be found again; define it at the top level of a module"
         raise NotStorableError(value, why)
@@ -119,8 +122,14 @@ def builder_for(kind: str, module: str, qualname: str, names: list[str], cls: ty
     return KINDS[kind].builder(cls, tuple(names))
 
 
+def find_error_class(module: str, qualname: str) -> type | None:
+    """Return the class that an exception was stored under, if this process has it."""
+    name = today_name(module, qualname)
+    return _find_class(*name) or newest_class(*name)
+
+
 def _kind_of(cls: type) -> str | None:
-    """Return the key of a class in `KINDS` or `_LIBRARIES`; None if its objects cannot be stored."""
+    """Return "error", or the key of a class in `KINDS` or `_LIBRARIES`; None if its objects cannot be stored."""
     if issubclass(cls, Flag):
         return "flag"
     if issubclass(cls, Enum):
@@ -372,28 +381,6 @@ def _private_attributes(cls: type[BaseModel], stored: dict[str, Any]) -> dict[st
     return {name: value for name, value in now.items() if value is not PydanticUndefined}
 
 
-def _split_error(value: Any) -> Parts:
-    """Return an exception's arguments and attributes, as pickle would take them."""
-    _, args, *extras = _builtin_base(type(value)).__reduce__(value)
-    return (), [args, extras[0] if extras else None]
-
-
-def _error_builder(cls: Any, _names: tuple[str, ...]) -> Builder:
-    def build(values: list[Any]) -> Any:
-        args, extras = values
-        built = _builtin_base(cls).__new__(cls, *args)
-        _builtin_base(cls).__init__(built, *args)
-        built.__setstate__(extras)
-        return built
-
-    return build
-
-
-def _builtin_base(cls: type) -> Any:
-    """Return the exception of Python itself that `cls` derives from. Its methods work for every subclass."""
-    return next(base for base in cls.__mro__ if base.__module__ == "builtins")
-
-
 def _refuse_removed(cls: type, names: Any, known: Any) -> None:
     """Raise StateError if one of the stored `names` is not among the `known` fields of today's class."""
     if removed := [name for name in names if name not in known]:
@@ -420,7 +407,6 @@ KINDS = {
     "enum": Kind(lambda _cls: lambda value: ((), [value._name_]), _enum_builder),
     "flag": Kind(lambda _cls: lambda value: ((), [value._value_]), _flag_builder),
     "model": Kind(lambda _cls: _split_model, _model_builder),
-    "error": Kind(lambda _cls: _split_error, _error_builder),
 }
 """By the name that stored state has for the kind."""
 
@@ -475,8 +461,6 @@ def _children(value: Any) -> Iterator[tuple[str, Any]]:
         yield from ((f"[{n}]", child) for n, child in enumerate(value))
     elif isinstance(value, set | frozenset):
         yield from ((f" element {show(child, 60)}", child) for child in value)
-    if isinstance(value, BaseException):
-        yield ".args", value.args
     yield from ((f".{name}", getattr(value, name)) for name in _attributes(value) if hasattr(value, name))
 
 

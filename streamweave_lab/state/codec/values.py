@@ -16,6 +16,7 @@ from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator
 from decimal import Decimal
 from fractions import Fraction
+from functools import cache, partial
 from itertools import chain, islice
 from typing import Any
 from uuid import UUID
@@ -27,6 +28,7 @@ from pydantic_core import TzInfo
 
 from streamweave_lab.graph.batch import BehindTime
 from streamweave_lab.showing import show
+from streamweave_lab.state.codec.exceptions import restored, storable
 from streamweave_lab.state.codec.objects import (
     Builder,
     Code,
@@ -34,6 +36,7 @@ from streamweave_lab.state.codec.objects import (
     Splitter,
     builder_for,
     class_entry,
+    find_error_class,
     splitter_for,
 )
 
@@ -57,11 +60,13 @@ FACTORIES: dict[str, Any] = {cls.__name__: cls for cls in (list, dict, set, int,
 class Writer:
     """Translates one value. `table` lists the classes of the objects in it.
 
-    `any_class` also accepts classes that a reader could not find by their names.
+    `any_class` also accepts classes that a reader could not find by their names. `within_errors` is the number of
+    exceptions around the value, each of which is a part of the one before.
     """
 
-    def __init__(self, *, any_class: bool = False) -> None:
+    def __init__(self, *, any_class: bool = False, within_errors: int = 0) -> None:
         self._any_class = any_class
+        self._within_errors = within_errors
         self.table: list[list[Any]] = []
         self._table_indexes: dict[tuple[type, tuple[str, ...]], int] = {}
         self._splitters: dict[type, Splitter] = {}
@@ -79,6 +84,11 @@ class Writer:
     def _object(self, value: Any) -> Ext:
         """Return an object as the values of its fields, followed by the number of its entry in `table`."""
         cls = type(value)
+        if issubclass(cls, BaseException):
+            if self._within_errors > 1:  # exceptions may refer to each other without end
+                raise NotStorableError(value, "it is nested too deeply")
+            value = storable(value, self._part_of_error)
+            cls = type(value)
         if cls not in self._splitters:
             self._splitters[cls] = splitter_for(value, any_class=self._any_class)
         names, values = self._splitters[cls](value)
@@ -87,6 +97,12 @@ class Writer:
             self.table.append(class_entry(cls, names))
         values.append(number)
         return Ext(Code.OBJECT, self._array(values))
+
+    def _part_of_error(self, part: Any, is_members: bool) -> tuple[bytes, set[str]]:
+        """Encode a part of an exception with its own table of classes, so that it alone is lost if one is gone."""
+        writer = Writer(any_class=self._any_class, within_errors=self._within_errors + (0 if is_members else 1))
+        body = writer.packable(part)
+        return encoder.encode([writer.table, body]), {entry[0] for entry in writer.table}
 
     def list(self, value: list[Any]) -> Any:
         """Return a list, with its items translated if necessary."""
@@ -319,10 +335,22 @@ class Reader:
         number = values.pop()
         if number not in self._builders:
             kind, module, qualname, names = self._table[number]
-            self._builders[number] = builder_for(kind, module, qualname, names, self._classes.get((module, qualname)))
+            if kind == "error":
+                builder: Builder = partial(restored, (module, qualname), cache(self._error_class), self._part_of_error)
+            else:
+                builder = builder_for(kind, module, qualname, names, self._classes.get((module, qualname)))
+            self._builders[number] = builder
         return self._builders[number](values)
 
+    def _error_class(self, module: str, qualname: str) -> type | None:
+        return self._classes.get((module, qualname)) or find_error_class(module, qualname)
 
+    def _part_of_error(self, data: bytes) -> Any:
+        table, body = _PART_OF_ERROR.decode(data)
+        return Reader(table, self._classes.values()).value(body)
+
+
+_PART_OF_ERROR = Decoder(tuple[list[Any], Raw])
 _TUPLE_VALUES = Decoder(dict[Any, tuple[Any, ...]])
 _TUPLES = Decoder(list[tuple[Any, ...]])
 

@@ -39,7 +39,7 @@ def test_a_result_that_cannot_travel_back_is_refused_alone() -> None:
     assert mentions(str(run["refused"].items[0].error), "the result cannot be sent back")
 
 
-def test_an_error_that_cannot_travel_back_comes_as_its_text() -> None:
+def test_an_error_that_cannot_be_unpickled_comes_back_with_its_class_and_text() -> None:
     def work(item: int) -> int:
         class HiddenError(Exception):
             def __init__(self, a: int, b: int) -> None:
@@ -48,7 +48,7 @@ def test_an_error_that_cannot_travel_back_comes_as_its_text() -> None:
         raise HiddenError(item, 2)
 
     (failure,) = ended(drawn("errors", work, [1]))["refused"].items
-    assert (type(failure.error), str(failure.error)) == (RuntimeError, "HiddenError: 1 and 2")
+    assert (type(failure.error).__name__, str(failure.error)) == ("HiddenError", "1 and 2")
 
 
 def test_a_function_that_the_worker_cannot_read_fails_the_run_and_says_so() -> None:
