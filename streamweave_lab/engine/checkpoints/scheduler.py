@@ -51,6 +51,8 @@ CHECKPOINT_SECONDS = 30.0
 RETRY_SECONDS = 1.0
 """Seconds until the next try if a checkpoint was due and could not be taken."""
 
+_FAILURES_BEFORE_A_WARNING = 3
+"""After so many failed checkpoints in a row, the cause will probably not go away by itself."""
 _FIRST_EPOCH = 0
 """Epochs number the barriers of a run. The first checkpoint is taken before any barrier."""
 _STATES_FOR_REQUESTS = (State.RUNNING, State.DRAINING, State.SUSPENDING)
@@ -68,6 +70,7 @@ class CheckpointScheduler:
         self._writer = writer
         self._problem_code: str | None = None
         """The `ProblemCode` of the last checkpoint that has failed."""
+        self._failed_in_a_row = 0
         self.commits = Commits(run, self._request_checkpoint, has_store=writer is not None)
         """Calls nodes and the store in threads; `insist` repeats a call during an outage. It also says whether
         checkpoints `are_needed`, because a sink or a shard can send nothing on without them."""
@@ -532,6 +535,7 @@ class CheckpointScheduler:
         writer.problem = report.problem
         if report.committed:
             writer.committed += 1
+            self._failed_in_a_row = 0
             writer.last_id = report.id
             writer.last_at = run.core.clock.wall()
             content = f"everything before epoch {report.epoch}" if report.epoch else "the state at the start"
@@ -544,6 +548,13 @@ class CheckpointScheduler:
                 level="error",
                 code=self._problem_code,
             )
+            self._failed_in_a_row += 1
+            if self._failed_in_a_row == _FAILURES_BEFORE_A_WARNING:
+                message = (
+                    f"{self._failed_in_a_row} checkpoints in a row have failed, so a crash would undo all work since "
+                    f"the last good one; repair the cause, or a suspend will fail too: {report.problem}"
+                )
+                run.events.add("checkpoint.keeps_failing", message, level="error", code=self._problem_code)
 
     # --- With and without an event loop ---
 

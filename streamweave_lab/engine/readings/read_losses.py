@@ -55,11 +55,11 @@ def has_no_viewer(run: object) -> bool:
 def warn_if_unwatched(run_name: str, event: EventStatus) -> None:
     """Turn an event of a run into a warning, if it matters and nothing else shows it. The run calls this.
 
-    It matters if it warns about data, says that a wait is over, or says that a node could not close. The warning is
-    given at once, because the run may never end.
+    It matters if it warns about data, or says that a wait is over, a node could not close or checkpoints keep failing.
+    The warning is given at once, because the run may never end.
     """
-    is_wait_over_or_close_failed = event.event.endswith((".continued", ".close_failed"))
-    matters = warns_of_data(event.event, event.level) or is_wait_over_or_close_failed
+    is_about_the_run = event.event.endswith((".continued", ".close_failed", ".keeps_failing"))
+    matters = warns_of_data(event.event, event.level) or is_about_the_run
     if matters and not in_kernel() and not is_process_observed():  # neither a notebook nor a log shows it
         warn(f"run {run_name!r}: {event.message}")
 
