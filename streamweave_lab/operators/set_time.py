@@ -5,7 +5,6 @@ The node only reads the times. The engine makes the watermarks from them, in the
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from datetime import date, datetime
 from functools import lru_cache
@@ -18,12 +17,12 @@ from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.times import Zone, named_time_of, time_function
 from streamweave_lab.graph.fields.uses import Use, use_of_time
+from streamweave_lab.graph.items.date_formats import check_date_format
 from streamweave_lab.graph.items.event_time import event_times
 from streamweave_lab.graph.items.stopping import each_item
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.source import TimeOrigin, lag_and_idle_after
-from streamweave_lab.showing import show
 
 T = TypeVar("T")
 
@@ -50,7 +49,7 @@ class SetTime(TimeOrigin, Step[T, T], TakesColumns):
     this node and all nodes before it run on one shard, which keeps the order of the items.
 
     Raises: GraphError if `time` is neither a name nor a plain function, if `zone` is unknown, if `date_format` is no
-    format, or if a duration is negative.
+    format or would give wrong times, as "%H:%M %p" does, or if a duration is negative.
     """
 
     checks_ahead = True
@@ -72,7 +71,7 @@ class SetTime(TimeOrigin, Step[T, T], TakesColumns):
             raise GraphError(f"{self!r}: time= must be the name of a field or a function of an item, not None")
         self._read = read
         if date_format is not None:
-            _check_format(self, date_format)
+            check_date_format(self, date_format, reads_event_time=True, zone=zone, takes_excel=False)
             self.time = time_function(self, lambda item: _in_format(read(item), date_format), zone)
         self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
         self.ahead = None if ahead is None else seconds_from_zero(self, "ahead", ahead)
@@ -113,19 +112,6 @@ class SetTime(TimeOrigin, Step[T, T], TakesColumns):
 
         times = Times(read_seconds(columns, self.time, self.ahead))
         self.send("out", columns, times)
-
-
-def _check_format(node: object, date_format: object) -> None:
-    """Raise GraphError unless this is a format from which strptime gets the right time."""
-    if not isinstance(date_format, str) or "%" not in date_format:
-        raise GraphError(f'{node!r}: date_format= must be like "%d/%m/%Y %H:%M", not {show(date_format, 80)}')
-    if not re.search("%[YyGcx]", date_format):
-        raise GraphError(
-            f"{node!r}: date_format= has no year, so all times would be in 1900; add %Y, and the year to the value, as "
-            'in time=lambda row: "2024 " + row["at"]. For a syslog, sw.connectors.Syslog finds the years'
-        )
-    if "%Z" in date_format and "%z" not in date_format:
-        raise GraphError(f"{node!r}: strptime ignores %Z; write the zone's letters in date_format=, and give zone=")
 
 
 _strptime = lru_cache(maxsize=1024)(datetime.strptime)  # it is slow, and the lines of a log repeat their times

@@ -34,7 +34,8 @@ from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
-from streamweave_lab.graph.fields.times import Zone
+from streamweave_lab.graph.fields.times import Zone, named_time_of
+from streamweave_lab.graph.items.date_formats import check_date_format
 
 LONGEST_ELEMENT = 16 * 2**20
 """How many characters of one element are kept while its end has not come."""
@@ -107,6 +108,7 @@ class JSONArray(RecordSource):
         self.key = key
         self.types = types
         self.encoding = encoding
+        check_date_format(self, date_format, reads_event_time=named_time_of(self.time) is not None, zone=zone)
         self.date_format = date_format
         # A default could hide a missing field, so the reader then samples the first files before it reads any.
         self._samples_first_files = has_defaults(types)

@@ -33,8 +33,9 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names
-from streamweave_lab.graph.fields.times import Zone
+from streamweave_lab.graph.fields.times import Zone, named_time_of
 from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts
+from streamweave_lab.graph.items.date_formats import check_date_format
 
 _SAMPLE_ROWS = 200
 """How many rows are used to find the header and to guess types."""
@@ -121,6 +122,7 @@ class XLSX(RecordSource, GivesTexts):
         self.header = header
         self.skip_rows = skip_rows
         self.types = types
+        check_date_format(self, date_format, reads_event_time=named_time_of(self.time) is not None, zone=zone)
         self.date_format = date_format
         self.columns = None if columns is None else list(columns)
         self._header_options = table._replace(header=header, columns=self.columns)
