@@ -21,12 +21,13 @@ from streamweave_lab.graph.checks.structure import check_drawing, check_start, s
 from streamweave_lab.graph.checks.user_functions import check_callback
 from streamweave_lab.graph.drawing.shape import plain_text, shape_of, size_text
 from streamweave_lab.graph.fields.declarations import why_name_is_taken
+from streamweave_lab.graph.fields.no_values import NoValue
 from streamweave_lab.graph.fields.settings import samples_in
 from streamweave_lab.graph.fields.tracing import field_uses
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item, show_item
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import OwnNames
-from streamweave_lab.graph.port import ClosedPath
+from streamweave_lab.graph.port import ClosedPath, Port
 from streamweave_lab.graph.quiet import Quiet, as_quiet
 from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisions
 from streamweave_lab.showing import did_you_mean
@@ -488,3 +489,7 @@ class Graph(OwnNames):
     def error_shown(self, error: BaseException) -> str:
         """Return what may be seen of an error outside this process. Its text may quote an item."""
         return redact_error(self.redact, error)
+
+
+for _kind in (Graph, Node, Port, ClosedPath):
+    NoValue.register(_kind)

@@ -22,6 +22,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import kind_of, not_awaited_error, wrong_kind_error
 from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.facts import ANY_FIELD, Read
+from streamweave_lab.graph.fields.no_values import refuse_aggregate
 from streamweave_lab.graph.fields.picking import is_named, live_picker
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_function
 from streamweave_lab.graph.fields.uses import Use
@@ -84,6 +85,7 @@ class FunctionNode(Node, TakesSettings):
 
     def _set_function(self, f: Callable[..., Any], config: type[Config] | None) -> None:
         """Check and keep the arguments. Raises: GraphError if `f` cannot be used, or `config` is not a class."""
+        refuse_aggregate(self, f)
         if not callable(f):
             raise GraphError(f"{self!r} needs a function, not {f!r}")
         self._check_kind(f)

@@ -13,6 +13,7 @@ from typing import Any, Literal
 
 from streamweave_lab.errors import GraphError, NotAwaitedError
 from streamweave_lab.graph.code.instructions import with_inner
+from streamweave_lab.graph.fields.no_values import refuse_aggregate
 from streamweave_lab.showing import show
 
 Kind = Literal["coroutine", "async generator", "generator"]
@@ -33,6 +34,7 @@ def check_function(owner: object, argument: str, f: Any, *, needed: bool = False
     """
     if f is None and not needed:
         return
+    refuse_aggregate(owner, f)
     if not callable(f):
         raise GraphError(f"{owner}: {argument}= needs a function, not {f!r}")
     if (kind := kind_of(f)) is not None:

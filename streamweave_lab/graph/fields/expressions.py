@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.familiar_names import hint_for
+from streamweave_lab.graph.fields.no_values import NoValue, check_constant, refuse_aggregate
 from streamweave_lab.graph.fields.on_rows import Function, condition_of, function_of
 from streamweave_lab.graph.values.casting import TYPES
 from streamweave_lab.graph.values.comparing import member_of
@@ -75,6 +76,8 @@ def col(name: str) -> Expression:
     - The methods `cast`, `fill_null`, `is_in`, `is_null` and `round`.
     - Constants that can change during a run: `sw.col("temp") > sw.setting("least", -50)`.
 
+    An aggregate such as `sw.previous("temp")` is refused in an expression; a `Rolling` makes a column of it.
+
     None, NaN and NaT are missing values, and so is a key that only some dicts have. As in SQL, a comparison or
     calculation with one is missing too, and so is its opposite; a Filter keeps only what is true. `missing | True` is
     true, and `missing & False` is false.
@@ -96,6 +99,7 @@ def col(name: str) -> Expression:
     Raises: GraphError if `name` is not text.
     """
     if not isinstance(name, str):
+        refuse_aggregate("sw.col()", name)
         raise GraphError(f'sw.col() needs the name of a field, such as "temp", not {show(name, 80)}')
     warn_if_formatted(name)
     return Expression("field", name)
@@ -120,7 +124,7 @@ def _binary(symbol: str, *, reflected: bool = False) -> Callable[[Expression, ob
                 raise GraphError(f"{self} {symbol} {show(other)} is always missing; write {_bracketed(self)}.is_null()")
             if isinstance(other, list | set | frozenset) and symbol in ("==", "!="):
                 raise GraphError(f"{self} {symbol} … has several values; write {_bracketed(self)}.is_in(…)")
-            other = _as_expression(other)
+            other = _as_expression(other, self)
         elif symbol in _MIRRORED and self._settings and not self.fields and other.fields:
             # Only a constant on the right takes the type of its column. Python puts `5 < col` that way too.
             return Expression(_MIRRORED[symbol], other, self)
@@ -129,6 +133,7 @@ def _binary(symbol: str, *, reflected: bool = False) -> Callable[[Expression, ob
     return method
 
 
+@NoValue.register  # inside a list or a dict, it would not be calculated
 class Expression:
     """A calculation with the fields of an item. `sw.col` begins one, and calling it with an item gives its value."""
 
@@ -184,6 +189,7 @@ class Expression:
     def __getitem__(self, name: str) -> Expression:
         """Return a nested field. It is missing if the outer value is."""
         if not isinstance(name, str):
+            refuse_aggregate(self, name)
             raise GraphError(
                 f'{_bracketed(self)}[…] needs the name of a nested field, such as "city", not {show(name, 80)}'
             )
@@ -197,6 +203,7 @@ class Expression:
         and a duration is its seconds. Raises: GraphError for another type.
         """
         if not any(to is each for each in TYPES):
+            refuse_aggregate(self, to)
             names = ", ".join(each.__name__ for each in TYPES)
             raise GraphError(f"{_bracketed(self)}.cast() needs one of the types {names}, not {show(to, 80)}")
         return Expression("cast", self, to.__name__)
@@ -208,9 +215,10 @@ class Expression:
 
         Raises: GraphError for None.
         """
+        refuse_aggregate(self, value)
         if not isinstance(value, Expression) and (is_missing(value) or callable(value)):
             raise GraphError(f"{_bracketed(self)}.fill_null() needs a value or an expression, not {show(value, 80)}")
-        return Expression("fill_null", self, _as_expression(value))
+        return Expression("fill_null", self, _as_expression(value, self))
 
     def round(self, digits: int = 0) -> Expression:
         """Return the number with so many digits after the point; -2 gives hundreds. As in SQL, 2.5 becomes 3.
@@ -218,6 +226,7 @@ class Expression:
         Raises: GraphError unless `digits` is a whole number from -22 to 22.
         """
         if type(digits) is not int or abs(digits) > _MAX_DIGITS:
+            refuse_aggregate(self, digits)
             raise GraphError(
                 f"{_bracketed(self)}.round() needs a whole number of digits from -{_MAX_DIGITS} to {_MAX_DIGITS}, "
                 f"not {show(digits, 80)}"
@@ -231,6 +240,7 @@ class Expression:
         """
         if isinstance(values, Expression) and values.symbol == "setting":
             return Expression("is_in", self, values)
+        refuse_aggregate(self, values)
         try:
             listed = None if isinstance(values, str | bytes | Expression) else frozenset(values)
         except TypeError:
@@ -244,6 +254,7 @@ class Expression:
                 f"{_bracketed(self)}.is_in() takes no expressions in its list; compare with == and |, or make the "
                 f'whole list a setting, as in sw.setting("sensors", ["a", "b"])'
             )
+        check_constant(self, listed)
         if any(map(is_missing, listed)):
             raise GraphError(f"{_bracketed(self)}.is_in() finds no missing values; add | {_bracketed(self)}.is_null()")
         return Expression("is_in", self, listed)
@@ -362,10 +373,11 @@ def _bracketed(expression: Expression) -> str:
     return f"({expression})" if is_operator else repr(expression)
 
 
-def _as_expression(value: Any) -> Expression:
-    """Wrap a constant in an Expression. A NumPy bool or number becomes Python's own."""
+def _as_expression(value: Any, beside: Expression) -> Expression:
+    """Wrap an operand of `beside` in an Expression. A NumPy bool or number becomes Python's own. Raises: GraphError."""
     if isinstance(value, Expression):
         return value
+    check_constant(beside, value)
     warn_if_formatted(value)
     is_of_numpy = type(value).__module__ == "numpy" and value.dtype.kind in "biuf" and not value.ndim
     return Expression("value", value.item() if is_of_numpy else value)

@@ -13,6 +13,7 @@ from typing import Any, cast, overload
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.fields.expressions import Expression, col
+from streamweave_lab.graph.fields.no_values import refuse_aggregate
 from streamweave_lab.graph.fields.on_rows import is_meant_as_text
 from streamweave_lab.showing import show
 
@@ -54,6 +55,7 @@ def _function_for(owner: object, argument: str, pick: Any, *, needed: bool) -> C
         return pick.function
     if is_named(pick):
         return Expression("tuple", *map(col, pick)).function
+    refuse_aggregate(owner, pick)
     if not callable(pick) and (needed or pick is not None):
         raise GraphError(f"{owner}: {argument}= needs a function, a field name or a list of names, not {show(pick)}")
     check_function(owner, argument, pick)

@@ -16,6 +16,7 @@ from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.expressions import Expression, warn_if_formatted
 from streamweave_lab.graph.fields.fields import EnvelopeView, is_envelope
+from streamweave_lab.graph.fields.no_values import check_constant
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_function
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
@@ -35,7 +36,7 @@ class Assign(RowStep, TakesSettings):
 
     Expressions and constants work on columns. A function needs rows, which is slower.
 
-    Raises: GraphError without a column, or if a value is a whole column of a table.
+    Raises: GraphError without a column, or if a value is a whole column of a table, or an aggregate such as `sw.sum`.
     """
 
     def __init__(self, name: str, /, **columns: Any) -> None:
@@ -79,6 +80,7 @@ class Assign(RowStep, TakesSettings):
             )
         if library == "numpy" and value.dtype.kind in "biufU":  # a boolean, number or text
             value = value.item()
+        check_constant(self, value)
         warn_if_formatted(value)
         return Expression("value", value)
 

@@ -12,6 +12,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.expressions import col
 from streamweave_lab.graph.fields.fields import field_reader
+from streamweave_lab.graph.fields.no_values import refuse_aggregate
 from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.operators.reshaping.base import Row, RowStep
 from streamweave_lab.showing import show
@@ -59,6 +60,7 @@ class Select(RowStep):
             return value
         if (names := names_of(value)) is not None and len(names) == 1:
             return names[0]
+        refuse_aggregate(self, value)
         is_list = isinstance(value, list | tuple)
         remedy = "put * before a list of names" if is_list else "to calculate a column, use sw.Assign"
         raise GraphError(f"{self!r} needs names of columns, not {show(value, 80)}; {remedy}")

@@ -27,6 +27,7 @@ from streamweave_lab.durations import Duration, seconds_above_zero, seconds_if_d
 from streamweave_lab.errors import GraphError, HoldFullError
 from streamweave_lab.graph.batch import Batch, plain_times, watermarks_of
 from streamweave_lab.graph.facts import Facts, Read
+from streamweave_lab.graph.fields.no_values import AGGREGATE_MAKERS
 from streamweave_lab.graph.fields.picking import Names, live_picker, picker
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings
 from streamweave_lab.graph.fields.uses import Use
@@ -81,6 +82,9 @@ def previous(f: Callable[[Any], Any] | Names, n: int = 1) -> Fold[Any, Any]:
         of=value_of,
         with_of=lambda of: previous(of, n),
     )
+
+
+AGGREGATE_MAKERS.add(previous)
 
 
 class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSettings):

@@ -18,9 +18,10 @@ from dataclasses import KW_ONLY, MISSING, dataclass, fields
 from fractions import Fraction
 from functools import cached_property
 from numbers import Real
-from typing import TYPE_CHECKING, Any, Self, overload
+from typing import TYPE_CHECKING, Any, Self, get_args, overload
 
 from streamweave_lab.durations import Duration, as_seconds
+from streamweave_lab.graph.fields.no_values import NoValue
 from streamweave_lab.operators.values.exact_time import DAY, DailyMarks, Grid, common, exact
 from streamweave_lab.operators.windows.shifted_grid import ShiftedGrid
 from streamweave_lab.showing import show
@@ -385,3 +386,7 @@ def _grid_of(length: Fraction, offset: float) -> Grid | ShiftedGrid:
 
 def _not_finite_error(instant: float) -> ValueError:
     return ValueError(f"the event time {instant} belongs to no window; it must be finite")
+
+
+for _kind in get_args(Size):
+    NoValue.register(_kind)

@@ -17,15 +17,18 @@ from __future__ import annotations
 import builtins
 import warnings
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields, replace
+from datetime import date, timedelta
 from decimal import Decimal
 from functools import partial, reduce, wraps
+from numbers import Number
 from operator import add, gt, lt
 from typing import Any, Generic, NamedTuple, TypeVar, overload
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.no_values import AGGREGATE_MAKERS, Aggregate, Compared
 from streamweave_lab.graph.fields.on_rows import is_condition
 from streamweave_lab.graph.fields.picking import (
     Names,
@@ -68,7 +71,7 @@ class AtOnce(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Fold(Generic[I, V]):
+class Fold(Aggregate, Generic[I, V]):
     """Takes items one at a time: `accumulator = step(accumulator, item)`, and at the end `result(accumulator)`.
 
     The functions `sw.count`, `sw.sum`, `sw.fold` and so on make folds; you can also make your own. Each pane begins
@@ -113,6 +116,23 @@ class Fold(Generic[I, V]):
         if self.parts:
             return any(part.changes_in_place for part in self.parts.values())
         return is_users_fold(self) and can_change(self.initial)
+
+    def __eq__(self, other: object) -> Any:
+        if isinstance(other, str | Number | date | timedelta):  # as in sw.previous("door") == "open"
+            self._refuse()
+        names = [each.name for each in fields(self) if each.compare]
+        is_equal = type(other) is type(self) and [getattr(self, n) for n in names] == [getattr(other, n) for n in names]
+        return Compared(self, is_true=is_equal) if other is None or isinstance(other, Fold) else NotImplemented
+
+    def __ne__(self, other: object) -> Any:
+        equal = self.__eq__(other)
+        return equal if equal is NotImplemented else Compared(self, is_true=not equal)
+
+    def _as_written(self) -> str:
+        if self.name == "count" and self.of is None:
+            return "sw.count()"
+        takes_more = self.name in ("quantiles", "max_by", "min_by") or expression_of(self.of) is None
+        return f"sw.{self.name or 'Fold'}(…)" if takes_more else written(self.name, self.of)  # type: ignore[arg-type]
 
 
 def is_users_fold(how: Fold[Any, Any]) -> bool:
@@ -493,18 +513,4 @@ class _Nothing:
 
 _NOTHING = _Nothing()
 
-FOLDS: tuple[Callable[..., Any], ...] = (
-    fold,
-    count,
-    sum,
-    mean,
-    min,
-    max,
-    std,
-    first,
-    last,
-    count_distinct,
-    max_by,
-    min_by,
-)
-"""The functions that make folds, to recognise one that was given as `how` without calling it."""
+AGGREGATE_MAKERS.update((fold, count, sum, mean, min, max, std, first, last, count_distinct, max_by, min_by))

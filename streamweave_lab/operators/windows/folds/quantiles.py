@@ -18,6 +18,7 @@ from typing import Any, NamedTuple, TypeVar, overload
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
+from streamweave_lab.graph.fields.no_values import AGGREGATE_MAKERS
 from streamweave_lab.graph.fields.picking import expression_of, live_picker
 from streamweave_lab.operators.windows.folds.arithmetic import not_a_number
 from streamweave_lab.operators.windows.folds.folds import AtOnce, Fold, written
@@ -214,3 +215,6 @@ def _digest_class() -> Any:
     with needing("quantiles", "sketches"):
         from datasketches import tdigest_double
     return tdigest_double
+
+
+AGGREGATE_MAKERS.add(quantiles)

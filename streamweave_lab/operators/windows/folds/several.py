@@ -23,10 +23,10 @@ from typing import Any
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.code.generated import generated_function
+from streamweave_lab.graph.fields.no_values import AGGREGATE_MAKERS
 from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.operators.values.copies import copy_data
-from streamweave_lab.operators.windows.folds.folds import FOLDS, AtOnce, Fold
-from streamweave_lab.operators.windows.folds.quantiles import quantiles
+from streamweave_lab.operators.windows.folds.folds import AtOnce, Fold
 from streamweave_lab.showing import show
 
 Aggregates = Mapping[str, Fold[Any, Any]]
@@ -38,7 +38,7 @@ def refuse_uncalled(owner: object, how: object) -> None:
     if any(how is each for each in (sum, min, max)):
         name = getattr(how, "__name__", "")
         raise GraphError(f"{owner}: {name} is Python's own; write sw.{name}(…)")
-    for each in (*FOLDS, quantiles):
+    for each in tuple(AGGREGATE_MAKERS):
         if how is each:
             name = each.__name__
             raise GraphError(f"{owner}: sw.{name} is a function that makes a fold; call it, as in sw.{name}(…)")
