@@ -40,6 +40,7 @@ from streamweave_lab.connectors.formats.guessing import (
     UndecidedColumn,
     guess_among_strays,
     guess_kind,
+    is_value,
     words_among,
 )
 from streamweave_lab.connectors.formats.headers import simplified
@@ -310,6 +311,8 @@ class RowTypes:
         for name in filter(whole.sees, guessed):
             if kinds[name] in ("float", BY_CELL) and not whole.of(name) & NEEDS_VALUES and not self._spelling.decimal:
                 self.watch.may_merge.add(name)
+            if kinds[name] not in ("str", UNREAD):
+                self.watch.expect_compared_texts(name, is_value)
         for view in whole.views:
             text_only = self._text_only_under(view.uses)
             relevant = guessed if view.needs_all_rows else filter(view.own.sees, guessed)

@@ -23,6 +23,8 @@ class Findings:
         """Small values that JSON can hold, by topic. Replace a value instead of changing it: threads share it."""
         self.fractions: dict[str, dict[str, str]] = {}
         """By column: the numbers that `merges_texts` has seen. Checkpoints do not save them."""
+        self.shared_columns: set[str] = set()
+        """The columns of which this run has said that one node decides their type for another."""
         self._pending_warnings: deque[tuple[str, str]] = deque()
         self._warned: set[tuple[str, object]] = set()
         """The event and the `about` of each warning so far."""
@@ -48,6 +50,18 @@ class Findings:
         `known` has the key "columns" but not "follows uses". So call this before `note_columns`, which sets "columns".
         """
         return bool(self.known.setdefault("follows uses", "columns" not in self.known))
+
+    def keeps_spaces(self) -> bool:
+        """Return whether the spaces after delimiters stay in files that earlier releases read with them.
+
+        That is so for a run that such a release began, because the saved state of its nodes has them; and once a file
+        has shown that the graph relies on them. Call this before `note_columns`, as for `follows_uses`.
+        """
+        return bool(self.known.setdefault("keeps spaces", "columns" in self.known))
+
+    def keep_spaces(self) -> None:
+        """Note that the spaces after delimiters stay for the rest of this run."""
+        self.known["keeps spaces"] = True
 
     def note_earlier_release(self) -> None:
         """Note that the run was begun by a release in which types did not depend on uses."""

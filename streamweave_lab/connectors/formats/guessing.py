@@ -179,6 +179,11 @@ def clear_value(cell: str, use: Use) -> Any:
         return cell
 
 
+def is_value(text: str) -> bool:
+    """Return whether a text may be a number, a time or a truth value in a file."""
+    return text.lstrip("+-")[:1].isdigit() or text.lower() in ("true", "false")
+
+
 class UsedTexts:
     """Converts those texts in dicts that the graph needs as values, for input without columns, such as logs.
 
@@ -192,6 +197,8 @@ class UsedTexts:
         for name, view in product(self._columns, uses.views):
             if name not in view.uses.by_name or not view.uses.needs_values(name):
                 self._watch.expect_other_kind(name, view)
+        for name in self._columns:
+            self._watch.expect_compared_texts(name, is_value)
 
     def convert(self, item: dict[str, Any]) -> dict[str, Any]:
         """Change a dict in place, and return it. Raises: ValueError, which names the field and the text."""

@@ -1,8 +1,9 @@
 """Warn when the type of a column makes a difference that the user has not asked for.
 
 A source converts a column once, for all nodes, and programs rely on that. Most nodes cannot tell. But a function or a
-sink may get a number only because a later node or another branch calculates with it. And a guess may make one number of
-the texts 1.1 and 1.10. Both warnings come only when a cell shows the difference.
+sink may get a number only because a later node or another branch calculates with it, and a function also because a
+Select stands before it. And a guess may make one number of the texts 1.1 and 1.10. The warnings come only when a cell
+shows the difference.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from functools import partial
 
 from streamweave_lab.connectors.formats.cell_values import is_iso
 from streamweave_lab.connectors.formats.findings import Findings, listed
-from streamweave_lab.graph.fields.uses import FieldUses, Use, View
+from streamweave_lab.graph.fields.uses import ONLY_MISSING, FieldUses, Use, View
 
 Test = Callable[[Collection[str]], bool]
 """Says whether some of these cells make a difference."""
@@ -22,7 +23,6 @@ Test = Callable[[Collection[str]], bool]
 _FRACTION = re.compile(r"^\d+\.\d*[1-9]0*$")
 _MAX_FRACTIONS = 500
 """A column with more different numbers has measurements, and no labels such as versions."""
-_ONLY_MISSING = Use.TESTS_MISSING | Use.SKIPS_MISSING
 
 
 def merges_texts(texts: Iterable[str], seen: dict[str, str]) -> bool:
@@ -49,13 +49,15 @@ class TypeWatch:
         self._tests: dict[str, list[tuple[View, Test]]] = {}
         self.may_merge: set[str] = set()
         """The columns of numbers that no node is known to calculate with."""
+        self._expected_texts: dict[str, frozenset[str]] = {}
+        """By column: the texts in the user's code that equal none of its cells once those are converted."""
         self._would_accept: dict[str, View] = {}
         """By column: a node whose results would include a row that is refused for that column."""
 
     @property
     def names(self) -> set[str]:
         """The columns that `look` still wants to see."""
-        return self.may_merge.union(self._tests)
+        return self.may_merge.union(self._tests, self._expected_texts)
 
     def expect_other_kind(self, name: str, view: View) -> None:
         """Watch a column that would have another type if the graph ended at this node."""
@@ -69,9 +71,16 @@ class TypeWatch:
         if view.own.sees(name) & (Use.KEY | Use.VALUE):  # an expression cannot tell
             self._tests.setdefault(name, []).append((view, lambda cells: "" in cells))
 
+    def expect_compared_texts(self, name: str, is_converted: Callable[[str], bool]) -> None:
+        """Watch a converted column that the user's code names, as it may compare the cells with texts such as "404"."""
+        uses = self._uses
+        is_named = name in uses.texts and any(view.feeds_code and view.own.sees(name) for view in uses.views)
+        if is_named and (texts := frozenset(filter(is_converted, uses.texts - self._absent))):
+            self._expected_texts[name] = texts
+
     def _shows_kind(self, use: Use, cells: Collection[str]) -> bool:
         """Return whether a node with this use can tell these cells from their values."""
-        if Use.TESTS_MISSING in use and use in _ONLY_MISSING:
+        if Use.TESTS_MISSING in use and use in ONLY_MISSING:
             return any(self._absent.intersection(cells))
         if use is Use.BESIDE_TIME:
             return not all(map(is_iso, filter(None, cells)))
@@ -84,11 +93,14 @@ class TypeWatch:
             if view := next((view for view, differs in self._tests.get(name, ()) if differs(texts)), None):
                 differing[view].append(name)
                 self._tests.pop(name, None)
+                self._expected_texts.pop(name, None)
+            if name in self._expected_texts and not self._expected_texts[name].isdisjoint(texts):
+                self._warn_of_compared_text(name)
             if name in self.may_merge:
                 self._look_for_merging(name, texts)
         for view, names in differing.items():
             # The remedy shows the first name, so those that the node's code mentions come first.
-            self._warn(view, sorted(names, key=lambda name: (name not in view.own.function_texts, name)))
+            self._warn(view, sorted(names, key=lambda name: (name not in self._uses.texts, name)))
 
     def note_refusal(self, name: str) -> None:
         """Warn if a row is refused for a type that some node did not ask for."""
@@ -114,10 +126,21 @@ class TypeWatch:
         )
         self._findings.warn("data.texts_merged", text)
 
+    def _warn_of_compared_text(self, name: str) -> None:
+        del self._expected_texts[name]
+        text = (
+            f"the cells of {name!r} are converted, but a function has one of them as a text, and a text equals no "
+            f"number, date or truth value; {self._remedy.format(name=name)}"
+        )
+        self._findings.warn("data.types_shared", text)
+
     def _warn(self, view: View, names: list[str]) -> None:
+        if not (names := [name for name in names if name not in self._findings.shared_columns]):
+            return
+        self._findings.shared_columns.update(names)
         text = (
             f"the node {view.node} gets the cells of {listed(names, most=30)} in another type than it would without "
             f"the node {self._uses.other_user(view, names[0])}, because a source converts a column once for all; "
             f"{self._remedy.format(name=names[0])}"
         )
-        self._findings.warn("data.types_shared", text, about=view.node)
+        self._findings.warn("data.types_shared", text)

@@ -5,7 +5,8 @@ calls `field_uses` when it is built. The result has a set of `Use` flags for eac
 
 From each source the edges are followed downstream. The facts of each node name its *readers*: `sw.col` expressions
 (trees with a `symbol` and `operands`), and functions of the user's. Each node also gets a `View`: the uses as they
-would be if the graph ended there.
+would be if the graph ended there. For a node that gives cells to the user's code, the view also lacks the steps before
+it that only convert cells in passing, such as a Select.
 
 Programs rely on it that a column which is only ordered or tested stays text if a function's code has its name. So the
 string constants of functions are collected. The views show where that makes a difference, and the source warns then.
@@ -25,12 +26,13 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.errors import ConfigError, NoSuchFieldError
 from streamweave_lab.graph.code.instructions import with_inner
+from streamweave_lab.graph.code.texts import texts_in_functions
 from streamweave_lab.graph.facts import Facts, facts_of
 from streamweave_lab.graph.fields.cells import with_cells
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.hidden_cells import HiddenCells, uses_of_cells
 from streamweave_lab.graph.fields.on_rows import COMPARISONS
-from streamweave_lab.graph.fields.operand_uses import use_of_operands
+from streamweave_lab.graph.fields.operand_uses import constants_in, use_of_operands
 from streamweave_lab.graph.fields.picking import expression_of, names_of
 from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound, settings_of
 from streamweave_lab.graph.fields.times import named_time_of
@@ -73,7 +75,8 @@ def field_uses(nodes: Collection[Node], edges: Sequence[Edge], settings: Values)
         for slot, name in trace.join_keys:
             if any(other is not trace and other_slot == slot for other, other_slot in typed_keys):
                 trace.note(slot[0], FieldUses({name: Use.JOINED}))
-    uses = {trace.source.name: trace.uses() for trace in traces if isinstance(trace.source, GivesTexts)}
+    texts = texts_in_functions(node for node in nodes if facts[node.name].functions)
+    uses = {trace.source.name: trace.uses(texts) for trace in traces if isinstance(trace.source, GivesTexts)}
     for trace, other in permutations(traces, 2):
         if trace.source.name in uses and trace.merges_with(other):
             _doubt_empty_texts(uses[trace.source.name], other, uses.get(other.source.name, NO_USES))
@@ -120,6 +123,8 @@ class _Trace:
         """The fields that are keys of joins, as (slot, field). A slot is the name of a join and an index in its key."""
         self._notes: dict[str, list[FieldUses]] = defaultdict(list)
         """By node: what it does with the fields."""
+        self._settled: dict[str, set[str]] = defaultdict(set)
+        """By node: the columns whose empty cells it replaces or filters out."""
         self.senders: dict[str, list[str]] = defaultdict(list)
         self._edges: dict[In[Any], set[Out[Any]]] = defaultdict(set)
         """By input port: the ports from which the items come there."""
@@ -146,17 +151,33 @@ class _Trace:
         """Add to what a node does with the fields."""
         self._notes[node].append(uses)
 
-    def uses(self) -> FieldUses:
-        """Return the findings."""
+    def uses(self, texts: frozenset[str] = frozenset()) -> FieldUses:
+        """Return the findings. `texts` are those in the user's code."""
         views: dict[str, View] = {}
+        so_far: dict[str, FieldUses] = {}
+        needed: dict[str, FieldUses] = {}  # like `so_far`, but without side effects
         for node, facts in self._facts.items():
             if node in self.senders or node == self.source.name:
                 own = merged(self._notes[node])
-                so_far = merged([own, *(views[sender].uses for sender in self.senders.get(node, ()))])
+                senders = self.senders.get(node, ())
+                so_far[node] = merged([own, *map(so_far.__getitem__, senders)])
+                needed_before = [needed[sender] for sender in senders]
+                needed[node] = merged([own.without_side_effects(self._settled[node]), *needed_before])
+                feeds_code = node in self.senders and self._feeds_code(node)
+                uses = merged([own, *needed_before]) if feeds_code else so_far[node]
                 needs_all_rows = node in self.senders and (facts.depends_on_order or not facts.passes_fields)
-                views[node] = View(node, own, so_far, needs_all_rows)
-        whole = merged([view.own for view in views.values()])
+                views[node] = View(node, own, uses, needs_all_rows, feeds_code)
+        whole = merged([FieldUses(texts=texts), *(view.own for view in views.values())])
         return replace(whole, views=tuple(views.values()), cells=self._cells(whole), hidden=dict(self._hidden(whole)))
+
+    def _feeds_code(self, node: str) -> bool:
+        """Return whether a node has a function, or makes results of cells that a later function gets."""
+        facts = self._facts[node]
+        return bool(facts.functions) or (not facts.passes_fields and any(each.functions for each in self._later(node)))
+
+    def _later(self, node: str) -> list[Facts]:
+        """Return the facts of all nodes behind this one."""
+        return [self._facts[edge.target.node.name] for edge, _ in edges_after(self._all_edges, node, 0, lambda *_: 0)]
 
     def _hidden(self, whole: FieldUses) -> Iterator[tuple[str, HiddenCells]]:
         """Yield each node for which the source would convert some cells if no function were in the way."""
@@ -246,6 +267,8 @@ class _Trace:
             with suppress(ConfigError):  # a start refuses such values
                 expression = bound(expression, self._settings)
             self._note_expression(node, expression, use, route)
+            settled = _fields_required_by(expression) if "filters" in facts.traits else facts.adds
+            self._settled[node].update(filter(None, (self._name_at_source(name, route) for name in settled)))
 
     def _uses_of_rows(self, node: str, route: _Route) -> FieldUses:
         """Return what a node does with whole rows."""
@@ -266,7 +289,7 @@ class _Trace:
         facts = self._facts[node]
         if facts.passes_fields or node not in self._steps_follow:
             return frozenset()
-        later = [self._facts[edge.target.node.name] for edge, _ in edges_after(self._all_edges, node, 0, lambda *_: 0)]
+        later = self._later(node)
         if facts.columns is None or not _sends_only_named(facts) or any(each.functions for each in later):
             return _ALL
         # The results are rows, in which a key keeps its name.
@@ -289,6 +312,9 @@ class _Trace:
                 self.note(node, FieldUses({name: use}))
             return
         parts = [each for each in expression.operands if isinstance(each, Expression)]
+        if expression.symbol in ("==", "!=", "is_in"):
+            spaced = (each for each in constants_in(expression) if isinstance(each, str) and each.startswith(" "))
+            self.note(node, FieldUses(texts=frozenset(spaced)))
         has_two_fields = [each.symbol for each in parts] == ["field", "field"]
         if has_two_fields and expression.symbol in (*COMPARISONS, "+", "fill_null"):
             one, other = (self._name_at_source(each.operands[0], route) for each in parts)
@@ -301,6 +327,14 @@ class _Trace:
 def _uses_of_function(function: object) -> FieldUses:
     texts = _texts_in(function)
     return FieldUses(function_texts=frozenset(texts or ()), has_unknown_code=texts is None, unfollowed=_ALL)
+
+
+def _fields_required_by(condition: Expression) -> list[str]:
+    """Return the fields for which a condition has `~col(…).is_null()`, so that it is false if they are missing."""
+    first = condition.operands[0]
+    if condition.symbol == "&":
+        return [name for part in condition.operands for name in _fields_required_by(part)]
+    return [*(names_of(first.operands[0]) or ())] if condition.symbol == "~" and first.symbol == "is_null" else []
 
 
 def _fields_worked_on(facts: Facts) -> set[str]:

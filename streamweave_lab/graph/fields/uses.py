@@ -7,7 +7,7 @@ each such source when it is built, and the engine hands it to the source before 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Flag, auto
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -50,6 +50,8 @@ _NEEDS_VALUES = Use.CALCULATED | Use.JOINED | Use.TIME
 """With these uses, text would be an error."""
 _MISLED_BY_TEXT = Use.ORDERED | Use.TRUTH | Use.TESTS_MISSING
 """With these uses, text would work but give wrong results, as "9" > "10" does."""
+ONLY_MISSING = Use.TESTS_MISSING | Use.SKIPS_MISSING
+"""These uses only ask whether there is a value."""
 
 
 @dataclass(frozen=True)
@@ -71,6 +73,8 @@ class FieldUses:
     """The fields that may be calculated with where names are not followed, as in a function. None stands for all."""
     seen: frozenset[str | None] = frozenset()
     """The fields that a function or a sink gets without naming them. None stands for all."""
+    texts: frozenset[str] = frozenset()
+    """The texts that the user's code can see anywhere in the graph, and the constants that begin with a space."""
     views: tuple[View, ...] = ()
     """One for each node that gets the items."""
     cells: Mapping[str, dict[str, CellOrigin]] = field(default_factory=dict)
@@ -100,7 +104,7 @@ class FieldUses:
 
     def needs_missing(self, name: str) -> bool:
         """Return whether an empty text in a field should be None."""
-        return self.is_table or bool(self.of(name) & (Use.SKIPS_MISSING | Use.TESTS_MISSING))
+        return self.is_table or bool(self.of(name) & ONLY_MISSING)
 
     def with_time(self, time: object) -> FieldUses:
         """Return these uses, and those of a source's `time` if it is given by name."""
@@ -112,6 +116,15 @@ class FieldUses:
     def changed(self, change: Callable[[FieldUses], FieldUses]) -> FieldUses:
         """Return these uses after a change, which is also made in each view."""
         return replace(change(self), views=tuple(replace(view, uses=change(view.uses)) for view in self.views))
+
+    def without_side_effects(self, settled: Collection[str]) -> FieldUses:
+        """Return these uses without those that convert cells in passing, as a Select or a test for missing values does.
+
+        `settled` has the fields of which no empty cell leaves the node.
+        """
+        by_name = {name: use & ~ONLY_MISSING for name, use in self.by_name.items()}
+        by_name |= {name: by_name[name] | Use.SKIPS_MISSING for name in settled if self.of(name) & ONLY_MISSING}
+        return replace(self, by_name=by_name, is_table=False)
 
     def bearing_on(self, name: str) -> object:
         """Return a value that is equal for two graphs if they give a column the same type, whatever its cells are."""
@@ -151,6 +164,7 @@ def merged(parts: Sequence[FieldUses]) -> FieldUses:
         has_unknown_code=any(part.has_unknown_code for part in parts),
         unfollowed=frozenset(name for part in parts for name in part.unfollowed),
         seen=frozenset(name for part in parts for name in part.seen),
+        texts=frozenset().union(*(part.texts for part in parts)),
     )
 
 
@@ -162,9 +176,11 @@ class View:
     own: FieldUses
     """What the node itself does."""
     uses: FieldUses
-    """What it does together with the nodes before it."""
+    """What it does together with the nodes before it. If it `feeds_code`, only their needs for values count."""
     needs_all_rows: bool
     """Whether a row that the source refuses changes its results for other rows."""
+    feeds_code: bool
+    """Whether the user's code gets the cells that it sees, in this node or in its results."""
 
 
 class CellOrigin(NamedTuple):

@@ -32,7 +32,7 @@ def test_a_name_is_found_with_and_without_its_spaces(saved):
     assert through(CSV("rows", path, time="at")) == [{"at": 1, "temp": 2}]
     assert through(CSV("rows", path), sw.Map("twice", sw.col("temp") * 2)) == [4]
     assert through(CSV("rows", path, time="at "))[0]["at "] == 1
-    assert through(CSV("rows", path)) == [{"at ": "1", " temp": "2"}]
+    assert through(CSV("rows", path)) == [{"at ": "1", "temp": "2"}]
     assert through(XLSX("rows", saved([["at ", "n"], [1, 2]], "rows.xlsx"), time="at")) == [{"at": 1, "n": 2}]
 
 

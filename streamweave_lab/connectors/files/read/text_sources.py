@@ -158,7 +158,7 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
     The source detects each of these options that is None, and reports its findings in the Status:
 
     - `delimiter`, `quote` and `escape` are single characters; "" turns `quote` or `escape` off. `skip_spaces` drops
-      spaces after a delimiter.
+      spaces after a delimiter, but not inside quotes. It is detected if the header has one, or each delimiter does.
     - `skip_rows` is the number of lines above the table. `header` says whether the table's first row has names.
     - `columns` names the columns of a file without a header. With `header=True` it replaces the names in the file.
       Otherwise such columns are `column_1`, `column_2` and so on. A repeated name gets a number: `at`, `at_2`.
@@ -281,7 +281,7 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         wanted = self._columns_wanted  # set by the engine if later nodes take batches as columns; else None
         uses = self._uses.with_time(self.time)  # how the graph uses each column
         options = self._csv_options
-        options = options._replace(named={*uses.by_name, *(options.given_types or ())})
+        options = options._replace(named={*uses.by_name, *(options.given_types or ())}, texts=uses.texts)
         if not self._wants_texts:
             options = options._replace(uses=uses)
         return CSVParser(options, guess=not self.encoding, wanted=None if wanted is None else wanted.fields)

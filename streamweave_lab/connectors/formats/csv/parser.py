@@ -60,6 +60,8 @@ class CSVOptions(NamedTuple):
     """How the graph uses each column, on which its guessed type may depend."""
     named: Collection[str] = ()
     """The columns that the source or the graph asks for by name."""
+    texts: Collection[str] = ()
+    """The texts of the graph that may be names or cells."""
 
 
 class CSVParser(GuessingParser[Any]):
@@ -153,6 +155,11 @@ class CSVParser(GuessingParser[Any]):
         )
         if not header.names:
             return
+        names_in_file = rows[header.start - 1] if header.present else []
+        if self._drops_spaces(dialect, lines, names_in_file, rows):
+            self._given_dialect = self._given_dialect | {"skip_spaces": True}
+            self._find_table(lines, first)
+            return
         # `header.start` is the index of the first record of data.
         if cut_off and header.start == len(records):  # the open quote is in the header
             records[-1] = splitter.give_up()[0]
@@ -169,6 +176,33 @@ class CSVParser(GuessingParser[Any]):
         start = header.start + self._count_units_rows(header, complete_records[header.start :])
         self._first_data_line = records[start].line if start < len(records) else first + len(lines)
         self._learn([self._padded(each).fields for each in complete_records[start:]])
+
+    def _drops_spaces(self, dialect: Dialect, lines: list[str], header: list[str], rows: list[list[str]]) -> bool:
+        """Return whether the rows, as `dialect` splits them, have spaces after their delimiters that must go.
+
+        Earlier releases kept these. So they stay, with a warning, in a run that one of those began, and if the graph
+        has a name or a cell only with its space, as in `row[" name"]`.
+        """
+        is_earlier_run = self.findings.keeps_spaces()
+        if dialect.skip_spaces or "skip_spaces" in self._given_dialect:
+            return False
+        has_spaced_name = any(name[:1] == " " and dialect.delimiter + name in "\n".join(lines) for name in header)
+        if not (has_spaced_name or is_spaced(lines, dialect.delimiter)):
+            return False
+        named = self._options.named
+        spaced = {
+            text for text in (*named, *self._options.texts) if text[:1] == " " and text.strip() not in ("", *named)
+        }
+        if not is_earlier_run and all(map(spaced.isdisjoint, rows)):
+            return True
+        self.findings.keep_spaces()
+        text = (
+            f"the spaces after the delimiters of {self.path} stay in its names and cells, because the graph has a text "
+            f"with such a space, or an earlier release began this run; give skip_spaces=False to confirm that, or "
+            f"skip_spaces=True to drop them in a new run"
+        )
+        self.findings.warn("source.spaces_kept", text, about="")
+        return False
 
     def _count_units_rows(self, header: Header, below: list[Record]) -> int:
         """Return 1 if the first record below the header has units such as "kg" and is left out, and else 0."""
@@ -204,7 +238,7 @@ class CSVParser(GuessingParser[Any]):
                 raise ValueError(f"this does not look like CSV; read it with {source}, or give delimiter=")
         width = len(table.columns) if table.columns else None
         dialect = detect_dialect(lines, given, titles=table.skip_rows is None, width=width, names=names)
-        # Without types the spaces stay, because programs may know a column as " name".
+        # With types, all releases drop these spaces. `_drops_spaces` decides for the other files.
         if self._options.types and "skip_spaces" not in given and is_spaced(lines, dialect.delimiter):
             dialect = dialect._replace(skip_spaces=True)
         # Only a rare row proves that a backslash is an escape. So files with the same first line share that proof.
@@ -457,6 +491,7 @@ class CSVParser(GuessingParser[Any]):
         if self._names:
             state |= {"dialect": self._records.dialect._asdict(), "layout": self._layout, "types": self._learned_types}
         state["follows_uses"] = self.findings.follows_uses()
+        state["keeps_spaces"] = self.findings.keeps_spaces()
         state["totals"] = None if self._totals is None else list(self._totals)
         return state | {"dotted_dates": self._is_continental, "as_earlier": self._begun_by_earlier_release}
 
@@ -471,6 +506,8 @@ class CSVParser(GuessingParser[Any]):
         self._totals = Totals(*state["totals"]) if state.get("totals") else None
         if not state.get("follows_uses"):
             self.findings.note_earlier_release()
+        if state.get("keeps_spaces", state.get("columns")):  # earlier releases did not write this key
+            self.findings.keep_spaces()
         if state.get("columns"):
             self._set_up_table(Dialect(**self._given_dialect), state["columns"])
             self._types.restore(state.get("types"))
