@@ -20,6 +20,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.connectors.files.places import is_pipe
 from streamweave_lab.errors import RunFailedError
+from streamweave_lab.status.losses import warns_of_order
 from tests.own_outputs import can_be_copied, own_outputs
 from tests.processes import fork
 
@@ -112,6 +113,11 @@ def results(run: Any) -> dict[str, Any]:
             found[node.name] = status.items_in
         found[f"errors and late items of {node.name}"] = [status.errors, status.late]
     return found
+
+
+def warned_of_order(run: Any) -> set[str]:
+    """Return the nodes of which a run has warned that they go by the order of their items."""
+    return {each.node for each in run.status().events if warns_of_order(each.event, each.level)}
 
 
 def _text(item: Any) -> str:

@@ -20,7 +20,7 @@ from streamweave_lab.cluster.exchange.flow import Credit
 from streamweave_lab.cluster.exchange.split_progress import split_progress_of
 from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.plan.hot_keys import hot_shards, summaries_of
-from streamweave_lab.cluster.plan.order import order_warnings, show_order_warning
+from streamweave_lab.cluster.plan.order import show_order_warning
 from streamweave_lab.cluster.plan.shard_graph import graph_of_shard
 from streamweave_lab.cluster.plan.spread import SpreadPlan, plan_spread
 from streamweave_lab.cluster.shard.writer import ShardWriter
@@ -45,7 +45,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.values.tabular import from_run
 from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import EventStatus, Status
-from streamweave_lab.status.losses import warns_of_order
+from streamweave_lab.status.losses import order_topic
 from streamweave_lab.status.shards.combined import combine
 
 if TYPE_CHECKING:
@@ -135,12 +135,6 @@ def run_shards_to_end(graph: Graph, config: Config | None, shards: int) -> Shard
     ended = run_here(cluster.run, cluster.stop, is_virtual=True, nodes=graph)
     for run in ended.shards.values():
         raise_failure(run)
-    if risks := ended.spread._order_risks():
-        warned = {each.node for each in ended.events if warns_of_order(each.event, each.level)}
-        unsaid = [risk for node, risk in risks.items() if node not in warned]
-        statuses = [run.status() for run in ended.shards.values()]
-        for warning in order_warnings(unsaid, statuses, at=statuses[0].started_at or 0.0):
-            ended._first.execution.events.adopt(warning)
     return ended
 
 
@@ -199,7 +193,7 @@ class VirtualShards:
         self._credits: dict[str, Credit] = {}
         """By edge between shards: how many items each sender may have in flight."""
         self._told: set[str] = set()
-        """The messages of the events that any shard has had."""
+        """The messages or topics of the events that any shard has had."""
         self.log.announce = self._wake_all_shards
 
     async def run(self) -> ShardedRun:
@@ -273,8 +267,8 @@ class VirtualShards:
 
     def _warn_once(self, event: EventStatus) -> None:
         """Turn an event into a warning if it matters, unless a shard has said the same before."""
-        if event.message not in self._told:
-            self._told.add(event.message)
+        if (topic := order_topic(event.event, event.level, event.node) or event.message) not in self._told:
+            self._told.add(topic)
             warn_if_unwatched(self.plan.graph.name, event)
             show_order_warning(self.plan.graph.name, event)
 

@@ -117,6 +117,7 @@ class Sample(Step[T, T]):
             sends="items",
             multiplies=False,
             drops="did not choose it",
+            by_arrival=self._key is None,
             lineage="item",
         )
 

@@ -27,6 +27,11 @@ def warns_of_order(event: str, level: str) -> bool:
     return level == "warning" and event in (SHARD_ORDER, "data.out_of_order", "data.arrival_order")
 
 
+def order_topic(event: str, level: str, node: str | None) -> str | None:
+    """Return a text that all warnings of the order at one node share; None for any other event."""
+    return f"order at {node}" if node and warns_of_order(event, level) else None
+
+
 def warns_of_data(event: str, level: str) -> bool:
     """Return whether an event is a warning about input, output or the store, such as that rows may be lost."""
     prefixes = (

@@ -143,7 +143,6 @@ class Coordinator:
         self.fixed_shards = fixed_shards(job.plan)
         """The shards that must not be moved to another worker."""
         self._advice = job.plan._advice_on_keys()  # shown in the Status
-        self.order_risks = job.plan._order_risks()
 
     # --- For the methods of ClusterRun ---
 

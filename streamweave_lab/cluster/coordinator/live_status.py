@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.plan.hot_keys import hot_shards
-from streamweave_lab.cluster.plan.order import order_warnings
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.build_status import config_status, tunable_status
 from streamweave_lab.engine.replacing.notebook_edits import edited_nodes, nodes_with_old_code
@@ -33,8 +32,6 @@ def live_status(
     parts = tuple(cluster.peers.parts())
     health = health.model_copy(update={"role": cluster.role, "term": cluster.store.term, "parts": parts})
     reasons = _why_not_ready(cluster, health, store_outage)
-    for warning in order_warnings(cluster.order_risks.values(), roster.statuses().values(), now):
-        cluster.events.adopt(warning)  # which keeps only the first for each node
     sums = combine(
         plan.graph,
         roster.statuses(),

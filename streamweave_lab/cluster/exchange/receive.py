@@ -19,11 +19,13 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from streamweave_lab.cluster.exchange.blocks import Block, Carried, End, Example, carried_by
+from streamweave_lab.cluster.exchange.order_watch import OrderRisk, OrderWatch
 from streamweave_lab.cluster.exchange.split_progress import SplitProgress
 from streamweave_lab.graph.batch import Batch, Watermark, all_behind
 from streamweave_lab.graph.on_columns import GivesColumns, Wanted, as_rows
 from streamweave_lab.graph.port import In
 from streamweave_lab.graph.source import END, Poll, Source, Wait
+from streamweave_lab.status.losses import SHARD_ORDER
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.turns import Core
@@ -103,6 +105,8 @@ class Receive(Source[Any], GivesColumns):
     """The input port at which the edge ends, if that belongs to a join."""
     fields: frozenset[str] | str = ""
     """The fields that travel as columns, or a clause that says why rows travel."""
+    risks: Sequence[OrderRisk] = ()
+    """How this edge may change the order on which later nodes depend."""
 
     def __init__(
         self, edge: str, blocks: Blocks, senders: Sequence[int], receiver: int, run: int = 1, marks: Marks = "own"
@@ -130,10 +134,13 @@ class Receive(Source[Any], GivesColumns):
         self._frontier = -inf
         """The last watermark that this node has sent."""
         self._is_idle = self._is_stopped = False
+        self._watches = [OrderWatch(risk) for risk in self.risks]
 
     def stop(self) -> None:
         """Note that no node after this one needs more items."""
         self._is_stopped = True
+        unread = [sender for sender in self._senders.values() if not sender.over]
+        self._warn_of_order([each for each in self._watches if each.may_miss_earlier_items(unread)])
         for sender in self._senders.values():  # no position may point into a block, as the blocks will be deleted
             sender.entries = sender.items = 0
 
@@ -205,6 +212,10 @@ class Receive(Source[Any], GivesColumns):
                 # shards they would arrive after that watermark and may be late, so they must wait for it here too.
                 return False
             batch = Batch(entry.items[part], times)
+            self._watch_order([sender], batch.items, times)
+            self._warn_of_order(
+                [each for each in self._watches if each.finds_spared(times, self._frontier, sender.promised)]
+            )
             output.append(as_rows(batch) if self._columns_wanted is None else batch)
             self.position += len(batch)
             sender.items += len(batch)
@@ -236,6 +247,7 @@ class Receive(Source[Any], GivesColumns):
         if not rows:
             return False
         watermarks, senders, items, times = zip(*sorted(rows, key=itemgetter(0))[:room], strict=True)
+        self._watch_order(senders, list(items), times, watermarks)
         output.append(Batch(list(items), all_behind(list(times), watermarks)))
         # Flow control may stop this shard here, while other shards wait for its watermark to take their next items.
         if watermarks[-1] > self._frontier:
@@ -247,6 +259,18 @@ class Receive(Source[Any], GivesColumns):
             if sender.items == len(sender.carried):
                 sender.finish_entry()
         return True
+
+    def _watch_order(
+        self, senders: Sequence[_Sender], items: Any, times: Any, ranks: Sequence[float] | None = None
+    ) -> None:
+        self._warn_of_order([each for each in self._watches if each.finds_mixed(senders, items, times, ranks)])
+
+    def _warn_of_order(self, watches: list[OrderWatch]) -> None:
+        """Warn once of the nodes whose items have come in an order that one loop may not have."""
+        for watch in watches:
+            self._watches.remove(watch)
+            runner: Any = self._outbox  # `tell` would name this node
+            runner.core.report(SHARD_ORDER, watch.risk.message, level="warning", node=watch.risk.node)
 
     def _give_example_to_join(self, item: Any) -> None:
         """Show the join a sample item, from which it learns the shape of this input on every shard.

@@ -1,65 +1,69 @@
-"""Find the nodes whose results may change because shards read the parts of a source side by side.
+"""Find the nodes whose results may change because items from several shards meet before them.
 
-One loop merges the files of a folder by event time, or reads them one after the other. On shards the rows of Thursday
-may arrive after those of Sunday. That lasts until a node sorts them, as a window does. Timers also go by the
-order between items and watermarks, which is lost wherever the watermarks of the sending shards differ.
+A node or source that runs on several shards divides its items: by its key, or by the parts that it reads. The next edge
+between shards mixes them. That is harmless for a later node if all items of its own key were on one shard. Otherwise
+the disorder lasts until a node sorts the items by event time, and for those of equal times even longer.
 
-Live sources, such as a Kafka topic, are left out: their partitions have no common order on one loop either.
+Timers and lateness go by the order between items and watermarks, which is lost where the senders' watermarks differ.
 
-A *risk* is the event that a run would have, without its time. Its `subject` is the divided source, if it has one.
+The partitions of a live source, such as a Kafka topic, are left out: they have no common order on one loop either.
+
+The plan names each *risk*. A run warns of it once its `OrderWatch` has seen such items meet.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Iterator
-from typing import Any
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple
 
+from streamweave_lab.cluster.exchange import exchange_name
+from streamweave_lab.cluster.exchange.order_watch import OrderRisk
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
-from streamweave_lab.graph.facts import facts_of, has_own_code
+from streamweave_lab.graph.facts import Facts, facts_of, has_own_code
+from streamweave_lab.graph.fields.picking import is_same_pick, names_of, picker
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
-from streamweave_lab.graph.walks import STOP, edges_after, sources_before, upstream_of
-from streamweave_lab.status.document import EventStatus, Status
-from streamweave_lab.status.losses import SHARD_ORDER, warns_of_order
+from streamweave_lab.graph.walks import STOP, edges_after, sources_before, time_origins
+from streamweave_lab.grouping import grouped
+from streamweave_lab.operators.windows.folds.reads import only_counts
+from streamweave_lab.operators.windows.late_rule import late_rule_of
+from streamweave_lab.operators.windows.sizes import Tumbling
+from streamweave_lab.status.document import EventStatus
+from streamweave_lab.status.losses import warns_of_order
+
+if TYPE_CHECKING:
+    from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan
+
+_Key = frozenset[str] | Callable[[Any], Any] | None
+"""What items have in common if their order matters: fields, or the value of a function. None if that is not known."""
 
 
-def risks_behind(graph: Graph, source: Source[Any]) -> list[EventStatus]:
-    """Return the risks of the nodes behind a divided source."""
-    reached = [edge.target.node for edge, _ in edges_after(graph.edges, source.name, None, _carry_disorder)]
-    return [
-        _risk(graph, node, source)
-        for node in reached
-        if _goes_by_arrival(node, source) and not facts_of(source).is_live
+class _Way(NamedTuple):
+    """A step of the walk from a node that goes by order towards the sources."""
+
+    plan: EdgePlan
+    key: _Key
+    """The node's key in the items of that edge."""
+    is_sorted: bool = False
+    """Whether a node between that edge and this one sorts the items."""
+    exchange: _Way | None = None
+    """The last edge between shards that the walk has passed, until it has found who divided those items."""
+
+
+def order_risks(plan: SpreadPlan) -> list[OrderRisk]:
+    """Return the ways in which shards may change the results of nodes. Those nearest to a node come first."""
+    inputs = grouped((each.edge.target.node.name, each) for each in plan.edges)
+    nodes = [node for node in plan.graph if node.inputs and plan.exchanged and _goes_by_order(plan.graph, node)]
+    of_items = [risk for node in nodes for risk in _risks_of_items(plan, inputs, node)]
+    of_watermarks = [
+        risk
+        for each in plan.exchanged
+        if each.marks != "equal" and not _is_behind_live_source(plan.graph, each.edge.target.node)
+        for risk in (*_risks_of_timers(each), *_risks_of_lateness(plan.graph, each))
     ]
-
-
-def risks_of_timers(graph: Graph, edge: Edge) -> Iterator[EventStatus]:
-    """Yield the risk at the end of an edge whose senders have different watermarks, if timers there go by arrival."""
-    name, facts = edge.target.node.name, facts_of(edge.target.node)
-    is_live = any(facts_of(source).is_live for source in sources_before(graph, name))
-    if "has timers" in facts.traits and not facts.sorts and not is_live:
-        yield EventStatus(
-            at=0.0,
-            event=SHARD_ORDER,
-            level="warning",
-            node=name,
-            message=f"{name} gets its items from several shards of {edge.source.node.name}, so an item can overtake a "
-            f"timer that goes off before it on one loop. To keep that order, {facts.order_remedy}.",
-        )
-
-
-def order_warnings(risks: Iterable[EventStatus], shards: Iterable[Status], at: float) -> list[EventStatus]:
-    """Return the warnings that are due. None is while only one shard reads its source, such as a folder of one file."""
-    readers = Counter(part.name for status in shards for part in status.nodes if part.role == "source" and part.sent)
-    return [
-        risk.model_copy(update={"at": at})
-        for risk in risks
-        if risk.level == "warning"
-        if risk.subject is None or readers[risk.subject] > 1
-    ]
+    return of_items + of_watermarks
 
 
 def show_order_warning(run: str, event: EventStatus) -> None:
@@ -68,32 +72,191 @@ def show_order_warning(run: str, event: EventStatus) -> None:
         say_under_the_cell(run, event.message, is_warning=True)
 
 
-def _goes_by_arrival(node: Node, source: Source[Any]) -> bool:
+def _goes_by_order(graph: Graph, node: Node) -> bool:
+    """Return whether the order of a node's items is known to change its results, or the user's code decides that."""
     facts = facts_of(node)
-    is_own_step = has_own_code(node) and node.spread != "anywhere" and not (isinstance(node, Sink) or facts.sorts)
-    # The user's code may only count, as in a word count. With time= the user has said that items have an order.
-    is_suspected = (facts.by_arrival is None or is_own_step) and source.time is not None
-    return facts.by_arrival or is_suspected
+    is_own_step = has_own_code(node) and node.spread != "anywhere" and not isinstance(node, Sink)
+    sorts_by_itself = facts.sorts and facts.lineage != "key"
+    return facts.by_arrival is not False or (is_own_step and not sorts_by_itself) or _shows_versions(graph, node)
 
 
-def _carry_disorder(edge: Edge, _: None) -> Any:
-    """Return STOP if a sender has an order of its own: it sorts, or each result takes in all items before it."""
-    facts = facts_of(edge.source.node)
-    return STOP if facts.sorts or facts.lineage in ("running", "key") or facts.keeps == "best" else None
+def _shows_versions(graph: Graph, node: Node) -> bool:
+    """Return whether the values on the way to a running result depend on the order, and a later node uses them."""
+    facts = facts_of(node)
+    if not facts.sends_versions or only_counts(facts.aggregates):
+        return False
+
+    def passes_each(later: Node) -> bool:
+        known = facts_of(later)
+        return bool(later.outputs) and not (known.depends_on_order or known.drops or known.multiplies)
+
+    def ignores_versions(later: Facts) -> bool:
+        is_count_fixed = later.keeps == "count" and not facts.drops
+        return later.keeps == "latest" or bool(later.replaces_by) or later.unique is not None or is_count_fixed
+
+    def carry(edge: Edge, _: None) -> Any:
+        sender = edge.source.node
+        return None if edge.source.name not in ("error", "late") and (sender is node or passes_each(sender)) else STOP
+
+    reached = (edge.target.node for edge, _ in edges_after(graph.edges, node.name, None, carry))
+    return not all(passes_each(each) or ignores_versions(facts_of(each)) for each in reached)
 
 
-def _risk(graph: Graph, node: Node, source: Source[Any]) -> EventStatus:
-    first = f"give {source.name} a time= and " if source.time is None else ""
-    is_sorted = facts_of(node).sorts and bool(upstream_of(graph, node.name).lags)  # only event times can be sorted
-    remedy = facts_of(node).order_remedy or f"sort by event time with a sw.Merge right before {node.name}"
-    return EventStatus(
-        at=0.0,
-        event=SHARD_ORDER,
-        # Most windows lie within one file. So a window warns by itself, if sw.first or sw.last meets disorder.
-        level="info" if is_sorted else "warning",
-        node=node.name,
-        subject=source.name,
-        message=f"{node.name} takes its items in the order of their arrival, and shards read the parts of "
-        f"{source.name} side by side, so its results can differ from those of one loop. If the order between those "
-        f"parts matters, run the graph on one loop, or {first}{remedy}.",
+def _risks_of_items(plan: SpreadPlan, inputs: dict[str, list[EdgePlan]], node: Node) -> Iterator[OrderRisk]:
+    """Walk upstream from a node, and yield a risk for each node or source that divides the items of its keys."""
+    ways = [_Way(each, _key_of(plan.graph, node, each.edge.target.name)) for each in inputs.get(node.name, ())]
+    seen = set()
+    for way in ways:  # the list grows
+        port, exchange = way.plan.edge.source, way.exchange if way.plan.how == "local" else way
+        sender, facts = port.node, facts_of(port.node)
+        state = (id(way.plan), repr(way.key), way.is_sorted, exchange and id(exchange.plan))
+        # Items of equal times are common, so they count only if their keys can be told apart.
+        if state in seen or (exchange and exchange.is_sorted and exchange.key is None):
+            continue
+        seen.add(state)
+        key = None if port.name == "error" else way.key if port.name == "late" else _key_before(facts, way.key)
+        if _divides(plan, sender):
+            if exchange and not _keeps_together(sender, way.key, key) and _has_an_order(sender, node):
+                risk = _risk(plan.graph, node, sender, exchange)
+                yield risk._replace(is_foreseen=False) if _has_name_of_key(sender, way.key) else risk
+            exchange = None
+        is_result = port.name not in ("error", "late")
+        if not (is_result and _takes_in_all_items(facts)):
+            is_sorted = way.is_sorted or (is_result and facts.sorts and _has_times(plan.graph, sender))
+            ways += [_Way(each, key, is_sorted, exchange) for each in inputs.get(sender.name, ())]
+
+
+def _divides(plan: SpreadPlan, node: Node) -> bool:
+    """Return whether a node decides on which shard its items are. One without state runs where they are already."""
+    has_keys = all(node.key_for(port) for port in node.inputs)  # a source has no inputs
+    return len(plan.places[node.name]) > 1 and has_keys
+
+
+def _key_of(graph: Graph, node: Node, port: str) -> _Key:
+    """Return what the items of an input have in common if their order matters to the node."""
+    facts = facts_of(node)
+    if facts.replaces_by:
+        return frozenset(facts.replaces_by)
+    picks: list[Any] = [node.key_for(port), None if _shows_versions(graph, node) else facts.unique]
+    picks = [each for each in picks if each is not None]
+    if all(map(names_of, picks)):
+        return frozenset(name for each in picks for name in names_of(each) or ())
+    return picks[-1]  # type: ignore[no-any-return]
+
+
+def _key_before(sender: Facts, key: _Key) -> _Key:
+    """Return the key that items had before a node, as far as its facts say."""
+    if sender.sends == "items" or key == frozenset():
+        return key
+    if not isinstance(key, frozenset):
+        return None
+    return frozenset(filter(None, map(sender.name_before, key))) or None
+
+
+def _keeps_together(divider: Node, key_after: _Key, key_before: _Key) -> bool:
+    """Return whether the items with one key all leave the same shard of a node that has a key of its own."""
+    picks = [divider.key_for(port) for port in divider.inputs]
+    if isinstance(key_before, frozenset):
+        return any(key_before.issuperset(names) for names in map(names_of, picks) if names)
+    if key_before is not None:
+        return any(is_same_pick(key_before, each) for each in picks)
+    return facts_of(divider).columns is not None and _has_name_of_key(divider, key_after)
+
+
+def _has_name_of_key(divider: Node, key: _Key) -> bool:
+    """Return whether a key names the fields in which the results of a node usually have its own key."""
+    names = [names_of(divider.key_for(port)) for port in divider.inputs]
+    if facts_of(divider).passes_fields or not isinstance(key, frozenset):
+        return False
+    return any(key.issuperset(each) for each in (*names, ("key",)) if each and divider.inputs)
+
+
+def _has_an_order(divider: Node, node: Node) -> bool:
+    """Return whether one loop gives the items of a divided node or source an order that `node` may rely on."""
+    if not isinstance(divider, Source):
+        return True
+    facts = facts_of(node)
+    # The user's fold may only count, as in a word count. With time= the user has said that the files have an order.
+    may_only_count = facts.by_arrival is None and facts.aggregates is not None and divider.time is None
+    return not (facts_of(divider).is_live or may_only_count)
+
+
+def _takes_in_all_items(facts: Facts) -> bool:
+    """Return whether a node's results have an order of their own. If that of its items matters, it warns itself."""
+    return facts.lineage in ("windows", "running", "key") or facts.keeps == "best"
+
+
+def _has_times(graph: Graph, node: Node) -> bool:
+    return any(origin.time is not None for origin in time_origins(graph, node.name))
+
+
+def _risk(graph: Graph, node: Node, divider: Node, exchange: _Way) -> OrderRisk:
+    facts, key = facts_of(node), exchange.key
+    read_key = (picker(node, "key", sorted(key)) if key else None) if isinstance(key, frozenset) else key
+    risk = OrderRisk(node.name, exchange_name(exchange.plan.edge), _message(graph, node, divider), read_key)
+    rule = late_rule_of(node)
+    if exchange.is_sorted or (facts.sorts and facts.by_arrival is False):
+        return risk._replace(period=float, is_foreseen=False, message=_message_of_ties(node, divider))
+    if facts.sorts and facts.by_arrival and _has_times(graph, node):  # it sorts, or warns of other disorder itself
+        return risk._replace(period=float)
+    if rule and facts.lineage == "windows" and isinstance(rule.size, Tumbling):
+        return risk._replace(period=rule.size.bounds)
+    return risk
+
+
+def _message(graph: Graph, node: Node, divider: Node) -> str:
+    if isinstance(divider, Source):
+        cause = f"shards read the parts of {divider.name} side by side"
+    else:
+        cause = f"items whose order matters can come from several shards of {divider.name}"
+    untimed = [origin.name for origin in time_origins(graph, node.name) if origin.time is None]
+    first = f"give {' and '.join(untimed)} a time= and " if untimed else ""
+    own_remedy = "" if _shows_versions(graph, node) and facts_of(node).aggregates else facts_of(node).order_remedy
+    remedy = own_remedy or f"sort by event time with a sw.Merge right before {node.name}"
+    has_equal_times = facts_of(divider).lineage in ("windows", "joined windows")  # which no sort puts in order
+    other_way = "" if has_equal_times else f", or {first}{remedy}"
+    return (
+        f"{node.name} takes its items in the order of their arrival, and {cause}, so its results can differ from those "
+        f"of one loop. If that order matters, run the graph on one loop{other_way}."
     )
+
+
+def _message_of_ties(node: Node, divider: Node) -> str:
+    return (
+        f"{node.name} takes items with equal event times in the order of their arrival, and such items come from "
+        f"several shards of {divider.name}, so its results can differ from those of one loop. If that order matters, "
+        "run the graph on one loop, or give those items different times."
+    )
+
+
+def _is_behind_live_source(graph: Graph, node: Node) -> bool:
+    return any(facts_of(source).is_live for source in sources_before(graph, node.name))
+
+
+def _risks_of_timers(exchange: EdgePlan) -> Iterator[OrderRisk]:
+    """Yield the risk at the end of an edge whose senders have different watermarks, if timers there go by arrival."""
+    edge = exchange.edge
+    name, facts = edge.target.node.name, facts_of(edge.target.node)
+    if "has timers" in facts.traits and not facts.sorts:
+        message = (
+            f"{name} gets its items from several shards of {edge.source.node.name}, so an item can overtake a "
+            f"timer that goes off before it on one loop. To keep that order, {facts.order_remedy}."
+        )
+        yield OrderRisk(name, exchange_name(edge), message, is_certain=True)
+
+
+def _risks_of_lateness(graph: Graph, exchange: EdgePlan) -> Iterator[OrderRisk]:
+    """Yield a risk for each node behind such an edge that is the first on its way to judge whether items are late."""
+    edge = exchange.edge
+    later = edges_after(
+        graph.edges, edge.target.node.name, None, lambda to, _: STOP if late_rule_of(to.source.node) else None
+    )
+    for node in (edge.target.node, *(each.target.node for each, _ in later)):
+        # Senders with their "own" watermarks are streams that merge on one loop too.
+        if exchange.marks == "shared" and (rule := late_rule_of(node)):
+            message = (
+                f"{node.name} has got items that are further out of order than the lag allows, from several shards of "
+                f"{edge.source.node.name}. Timing decides which of them are late, so its results can differ from those "
+                "of one loop. Give the source a lag= that covers the disorder."
+            )
+            yield OrderRisk(node.name, exchange_name(edge), message, late_rule=rule, is_foreseen=False)

@@ -20,6 +20,7 @@ from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, S
 from streamweave_lab.cluster.exchange.lead import Lead
 from streamweave_lab.cluster.plan.columns_between import carries_watermarks, fields_sent, waits_until_end_of
 from streamweave_lab.cluster.plan.hot_keys import SampledKeys
+from streamweave_lab.cluster.plan.order import order_risks
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan, are_in_splits
 from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.connector_base.splits.progress import UNKNOWN, ShardProgress, together
@@ -72,6 +73,7 @@ def graph_of_shard(
     if not own_nodes:
         return None
     granularities, ahead = _granularities(plan), _exchanges_ahead(plan)
+    risks = order_risks(plan)
     has_source = any(isinstance(node, Source) for node in own_nodes.values())
     edges: list[Edge] = []
     sends: dict[str, Node] = {}
@@ -106,6 +108,7 @@ def graph_of_shard(
                 marks = "shared"  # without windows nothing can be late, so no item need wait for a watermark
             receive = receives[f"{name}.receive"] = Receive(name, blocks, senders, shard, outgoing.run, marks)
             receive.fields = fields
+            receive.risks = [risk for risk in risks if risk.edge == name]
             if facts_of(plan.graph[target]).matches_keys:
                 receive.join_input = edge.target
             edges.append(Edge(receive.out, edge.target, edge.capacity))

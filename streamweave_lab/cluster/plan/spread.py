@@ -22,7 +22,7 @@ from typing import Any, Literal
 from streamweave_lab.cluster.exchange import Marks
 from streamweave_lab.cluster.plan.columns_between import fields_sent
 from streamweave_lab.cluster.plan.keys import KEY_GROUPS
-from streamweave_lab.cluster.plan.order import risks_behind, risks_of_timers
+from streamweave_lab.cluster.plan.order import order_risks
 from streamweave_lab.cluster.user_code.classes import SentClasses
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.splits.in_splits import InSplits
@@ -43,7 +43,6 @@ from streamweave_lab.graph.walks import nodes_before
 from streamweave_lab.grouping import grouped
 from streamweave_lab.operators.combining.matching.node import shard_key
 from streamweave_lab.showing import how_many, show
-from streamweave_lab.status.document import EventStatus
 
 How = Literal["local", "by key", "together"]
 
@@ -111,20 +110,12 @@ class SpreadPlan:
         It names the nodes whose order of items the shards may change, those that run on one shard, and those for which
         the exchange between shards will probably cost more than the graph's work.
         """
-        kinds = (
-            {name: risk.message for name, risk in self._order_risks().items()},
-            self._advice_on_keys(),
-            self._advice_on_rows(),
-        )
+        on_order: dict[str, str] = {}
+        for risk in order_risks(self):
+            if risk.is_foreseen:
+                on_order.setdefault(risk.node, risk.message)
+        kinds = (on_order, self._advice_on_keys(), self._advice_on_rows())
         return {name: " ".join(each[name] for each in kinds if name in each) for name in chain(*kinds)}
-
-    def _order_risks(self) -> dict[str, EventStatus]:
-        """Return one risk for each node whose results may differ from those of one loop. A source's is preferred."""
-        risks = chain(
-            *(risks_of_timers(self.graph, each.edge) for each in self.exchanged if each.marks != "equal"),
-            *(risks_behind(self.graph, parts[0]) for parts in self.parts.values()),
-        )
-        return {risk.node: risk for risk in risks if risk.node}
 
     def _advice_on_rows(self) -> dict[str, str]:
         """Return a sentence for each node that gets many rows from other shards, in a graph that does little else."""

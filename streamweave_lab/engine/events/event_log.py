@@ -26,7 +26,7 @@ from streamweave_lab.graph.checks.user_functions import kind_of
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item
 from streamweave_lab.showing import printable, show_text, show_traceback
 from streamweave_lab.status.document import ROUTINE_EVENTS, EndCause, EventStatus
-from streamweave_lab.status.losses import LOSS_WARNINGS, Loss, by_the_end, leftovers_text, losses_text, warns_of_order
+from streamweave_lab.status.losses import LOSS_WARNINGS, Loss, by_the_end, leftovers_text, losses_text, order_topic
 
 Observer = Callable[[str, EventStatus, float], None]
 """Gets the name of the run, the event, and the real wall time."""
@@ -264,9 +264,9 @@ class Events:
 
     def adopt(self, entry: EventStatus) -> None:
         """Add an event that is already redacted, such as one from a worker."""
-        is_about_order = entry.node and warns_of_order(entry.event, entry.level)
-        if is_about_order or entry.event in _ONCE_PER_MESSAGE:
-            topic = f"order at {entry.node}" if is_about_order else entry.message
+        about_order = order_topic(entry.event, entry.level, entry.node)
+        if about_order or entry.event in _ONCE_PER_MESSAGE:
+            topic = about_order or entry.message
             if topic in self._told:
                 return
             self._told.add(topic)

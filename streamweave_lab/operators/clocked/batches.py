@@ -84,6 +84,7 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
             reads=(Read(self._key, Use.KEY),),
             sends="groups",
             lineage="kept items",
+            by_arrival=self._seconds == math.inf,  # otherwise the clock decides anyway
             waits_for="clock",
             postpones=True,
             owed=lambda input_ends: len(self._open) if input_ends and self.holds else 0,

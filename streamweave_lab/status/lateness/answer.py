@@ -63,6 +63,9 @@ class Lateness:
     items back, a smaller lag may be enough. With several sources, each is raised by what its own late items need;
     sources whose items cannot be told apart, as behind a join, are raised alike. Where streams meet, it depends on
     timing which items are late, so the sentence says "about".
+
+    Shards that read a folder may keep some items that one loop finds late. The bars then have only as many as were
+    late, and each share is what that lag keeps on one loop, which is the least that it keeps on shards.
     """
 
     node: str

@@ -143,6 +143,21 @@ def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
     )
 
 
+def without_spared_items(figures: LateFigures) -> LateFigures:
+    """Return the figures of all shards with only as many items in the histogram as have really come too late.
+
+    A sending shard counts each item that is behind its own watermark. The receiver still takes it if another sender
+    is slower. The least late items are left out, so each bound that remains says what its lag keeps at any speed.
+    """
+    room = figures.missed - figures.beyond
+    counts: list[tuple[float, int]] = []
+    for bound, count in reversed(figures.counts):
+        if room > 0:
+            counts.insert(0, (bound, min(count, room)))
+        room -= count
+    return replace(figures, counts=tuple(counts), beyond=min(figures.beyond, figures.missed))
+
+
 def under_lags(figures: LateFigures, lags: dict[str, float]) -> LateFigures:
     """Return the figures with the histogram that the same items would have given under `lags`.
 

@@ -38,8 +38,8 @@ from streamweave_lab.status.document import (
 from streamweave_lab.status.ending import how_ended
 from streamweave_lab.status.full_slots import longest_of
 from streamweave_lab.status.lag import longest_wait
-from streamweave_lab.status.lateness.figures import merged_figures
-from streamweave_lab.status.losses import LOSS_WARNINGS, summed
+from streamweave_lab.status.lateness.figures import merged_figures, without_spared_items
+from streamweave_lab.status.losses import LOSS_WARNINGS, order_topic, summed
 from streamweave_lab.status.outside import Delivery, ServerStatus
 from streamweave_lab.status.progress import progress_of
 from streamweave_lab.status.shards.refusals import continued_refusals, merged
@@ -211,12 +211,12 @@ _ABOUT_SHARDS = frozenset({"checkpoint.committed", "run.started"})
 
 def _events_of_graph(graph: Graph, events: Iterable[EventStatus]) -> list[EventStatus]:
     """Return the events about the graph, newest first. One that all shards have, such as a drain, appears once."""
-    unique: dict[tuple[str, str] | int, EventStatus] = {}
+    unique: dict[tuple[str, str] | str | int, EventStatus] = {}
     for event in sorted(events, key=lambda event: -event.at):
         if event.event in _ABOUT_SHARDS or (event.node and event.node not in graph.nodes):
             continue
         key = (event.event, event.message) if _is_shared(event.event) else id(event)  # by `id`, none equals another
-        unique.setdefault(key, event)
+        unique.setdefault(order_topic(event.event, event.level, event.node) or key, event)
     return list(unique.values())
 
 
@@ -310,7 +310,8 @@ def _with_lateness(node: NodeStatus, graph: Graph, parts: Mapping[str, Sequence[
     # The names of the sending helper nodes. The `repr` of a port is "node.port".
     sends = (f"{edge.source!r}.to.{edge.target!r}{SEND}" for edge in graph.edges if edge.target.node.name == node.name)
     sent = [each.lateness for name in sends for each in parts.get(name, ())]
-    return node.model_copy(update={"lateness": merged_figures([*own, *sent])})
+    figures = merged_figures([*own, *sent])
+    return node.model_copy(update={"lateness": figures and without_spared_items(figures)})
 
 
 def _combine_edge(drawn: Edge, parts: Mapping[tuple[str, str], list[EdgeStatus]], shards: int) -> EdgeStatus:

@@ -32,5 +32,6 @@ def test_columns_and_the_results_of_windows_need_no_advice(rows):
 
 
 def test_a_function_may_be_worth_the_exchange(rows):
-    path = rows >> sw.Map("work", lambda row: row) >> sw.TopK("best", 3, by="v", key="k") >> sw.Count("out")
+    path = rows >> sw.Map("work", lambda row: row) >> sw.TopK("best", 3, by="v", key="k")
+    path >>= sw.Latest("out", key="key")
     assert sw.Graph("job", path).plan().advice() == {}

@@ -83,10 +83,11 @@ def on_shards(graph):
     return run, [str(each.message).split()[2].rstrip(":") for each in caught if " order" in str(each.message)]
 
 
-def check(graph, *at_risk):
+def check(graph, *at_risk, suspected=()):
     run, warned = on_shards(graph)
     assert (results(run) != results(graph.run_to_end())) == bool(at_risk)
-    assert warned == advised(graph) == list(at_risk)
+    assert sorted(warned) == list(at_risk)
+    assert advised(graph) == list(at_risk or suspected)
 
 
 BY_ARRIVAL = {
@@ -152,7 +153,8 @@ def test_only_joins_that_sort_restore_the_order(folder, kind):
     join = make()
     first, second = join.inputs.values()
     sides = sw.Replay("other", ROWS, time="t") >> second, connectors.JSONLines("rows", folder, time="t") >> first
-    check(sw.Graph("days", *sides, join >> sw.Latest("out", key=lambda pair: pair[0]["k"])), *at_risk)
+    graph = sw.Graph("days", *sides, join >> sw.Latest("out", key=lambda pair: pair[0]["k"]))
+    check(graph, *at_risk, suspected=["out"])  # only the run can tell that this function reads the key of the join
 
 
 @pytest.mark.parametrize(("kind", "at_risk"), [(Watchdog, ["dog"]), (InOrder, [])])

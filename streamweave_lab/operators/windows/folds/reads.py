@@ -57,6 +57,13 @@ def goes_by_arrival(how: object) -> bool | None:
     return False if is_built_in else None
 
 
+def only_counts(how: object) -> bool:
+    """Return whether all folds in `how` count every item, so that each value on the way is the same in any order."""
+    if not isinstance(how, Fold):
+        return False
+    return all(map(only_counts, how.parts.values())) if how.parts else how.name == "count" and how.of is None
+
+
 def order_remedy(how: object) -> str:
     """Return how to make the folds in `how` go by time; "" if none has an option for that."""
     return " and ".join(f"name the field of the time in sw.{name}(…, by=)" for name in folds_by_arrival(how))
