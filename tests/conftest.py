@@ -69,14 +69,15 @@ def _also_on_shards(request: pytest.FixtureRequest) -> Iterator[None]:
     if not most:
         yield
         return
-    from tests.on_shards import NOT_COMPARED, Comparison
+    from tests.on_shards import Comparison
+    from tests.shard_exemptions import EXEMPTIONS, NOT_REPEATED
 
     with pytest.MonkeyPatch.context() as monkeypatch:
-        comparison = Comparison(monkeypatch, most)
-        if NOT_COMPARED & {request.node.originalname, request.node.name}:
-            monkeypatch.undo()
+        name = request.node.originalname
+        comparison = Comparison(monkeypatch, most, EXEMPTIONS.get(request.node.name) or EXEMPTIONS.get(name, ()))
+        comparison.is_on = name not in NOT_REPEATED
         yield
-    assert not comparison.differences, comparison.differences[0]
+    assert not comparison.differences, "\n".join(comparison.differences)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

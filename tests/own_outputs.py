@@ -25,6 +25,9 @@ from streamweave_lab.connectors.files.write.file_sink import FileSink
 
 Reader = Callable[[], Iterable[Any]]
 
+_SERIAL_COLUMNS = """SELECT attname FROM pg_attribute WHERE attrelid = to_regclass(%s) AND atthasdef
+    AND pg_get_serial_sequence(attrelid::regclass::text, attname) IS NOT NULL"""
+
 
 def can_be_copied(node: Any) -> bool:
     """Return False for a sink that writes to a place of which `own_outputs` cannot make a copy."""
@@ -111,6 +114,11 @@ def _own_postgres_table(sink: Any) -> Iterator[Reader]:
         try:
             if exists(original):
                 db.execute(f"CREATE TABLE {own} (LIKE {original} INCLUDING ALL)")
+                for number, (column,) in enumerate(db.execute(_SERIAL_COLUMNS, (original,)).fetchall()):
+                    sequence = f"{schema}.own_{number}"  # or all copies would draw from that of the original
+                    db.execute(f"CREATE SEQUENCE {sequence}")
+                    db.execute(f"ALTER TABLE {own} ALTER {_quoted(column)} SET DEFAULT nextval('{sequence}')")
+                    db.execute(f"SELECT setval('{sequence}', max({_quoted(column)})) FROM {original}")
                 db.execute(f"INSERT INTO {own} OVERRIDING SYSTEM VALUE SELECT * FROM {original}")
             yield lambda: db.execute(f"SELECT * FROM {own}").fetchall() if exists(own) else []
         finally:

@@ -18,7 +18,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import operators
 from streamweave_lab.connectors import JSONLinesFile
-from tests.on_shards import NOT_COMPARED, SHARDS, Comparison, results
+from tests.on_shards import SHARDS, Comparison, results
+from tests.shard_exemptions import EXEMPTIONS, NOT_REPEATED, Clock, Exemption, MergeOrder, Outcome, Refused, Warned
 from tests.test_readme import ROOT, examples
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
@@ -88,10 +89,37 @@ def test_the_graphs_of_other_tests_give_the_same(share: int) -> None:
     assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
 
 
-def test_each_test_that_is_not_compared_still_has_that_name() -> None:
+def test_each_test_with_an_exemption_still_has_that_name() -> None:
     texts = (path.read_text(encoding="utf-8") for path in (ROOT / "tests").rglob("test_*.py"))
     defined = {name for text in texts for name in re.findall(r"def (test_\w+)", text)}
-    assert {name.partition("[")[0] for name in NOT_COMPARED} - defined == set()
+    assert {name.partition("[")[0] for name in EXEMPTIONS | NOT_REPEATED} - defined == set()
+
+
+WARNING = Outcome({}, [["it", "data.shard_order"]])
+SILENCE = Outcome({}, [])
+
+
+@pytest.mark.parametrize(
+    ("exemption", "differing", "divided", "is_excused"),
+    [
+        (Warned("it"), "out", WARNING, True),
+        (Warned("it"), "out", SILENCE, False),
+        (Warned("it"), "rows", WARNING, False),
+        (Warned("out"), "out", WARNING, False),
+        (Warned("it", "node.late_dropped"), "out", WARNING, False),
+        (Refused("it"), "failed", Outcome({}, [], "failed in node 'it'"), True),
+        (Refused("it"), "failed", Outcome({}, [], "failed in node 'out'; connect it"), False),
+        (Refused("it"), "out", SILENCE, False),
+        (MergeOrder("it"), "out", SILENCE, False),
+        (Clock("it"), "out", SILENCE, True),
+        (Clock("it"), "failed", Outcome({}, [], "failed in node 'it'"), False),
+    ],
+)
+def test_an_exemption_holds_only_for_its_node_and_if_its_reason_does(
+    exemption: Exemption, differing: str, divided: Outcome, is_excused: bool
+) -> None:
+    graph = sw.Graph("g", sw.Replay("rows", [1]) >> sw.Take("it", 1) >> sw.Collect("out"))
+    assert exemption.excuses(graph, differing, SILENCE, divided) == is_excused
 
 
 key, time, value = itemgetter(0), itemgetter(1), itemgetter(2)

@@ -64,8 +64,10 @@ def test_the_function_is_called_once_for_each_item_and_failures_have_their_index
 
 
 def test_deterministic_mode_calls_the_function_here_and_starts_no_process():
-    graph = Graph("here", Replay("n", range(5)) >> Map("m", lambda n: (n, os.getpid()), workers=2) >> Collect("all"))
-    assert graph.run_to_end()["all"].items == [(n, os.getpid()) for n in range(5)]
+    processes = []
+    noting = Map("m", lambda n: processes.append(os.getpid()) or n, workers=2)
+    assert Graph("here", Replay("n", range(5)) >> noting >> Collect("all")).run_to_end()["all"].items == [*range(5)]
+    assert processes == [os.getpid()] * 5
 
 
 def test_in_virtual_time_with_a_loop_the_function_is_called_here_too():
@@ -74,5 +76,7 @@ def test_in_virtual_time_with_a_loop_the_function_is_called_here_too():
         return item
 
     path = Replay("n", range(3)) >> MapAsync("fetch", fetched, concurrency=1)
-    graph = Graph("both", path >> Map("m", lambda n: (n, os.getpid()), workers=2) >> Collect("all"))
-    assert graph.run_to_end()["all"].items == [(n, os.getpid()) for n in range(3)]
+    processes = []
+    noting = Map("m", lambda n: processes.append(os.getpid()) or n, workers=2)
+    assert Graph("both", path >> noting >> Collect("all")).run_to_end()["all"].items == [*range(3)]
+    assert processes == [os.getpid()] * 3

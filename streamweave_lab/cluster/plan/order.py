@@ -55,7 +55,7 @@ class _Way(NamedTuple):
 def order_risks(plan: SpreadPlan) -> list[OrderRisk]:
     """Return the ways in which shards may change the results of nodes. Those nearest to a node come first."""
     inputs = grouped((each.edge.target.node.name, each) for each in plan.edges)
-    nodes = [node for node in plan.graph if node.inputs and plan.exchanged and _goes_by_order(plan.graph, node)]
+    nodes = [node for node in plan.graph if node.inputs and plan.exchanged and _goes_by_order(plan, node)]
     of_items = [risk for node in nodes for risk in _risks_of_items(plan, inputs, node)]
     of_watermarks = [
         risk
@@ -72,12 +72,12 @@ def show_order_warning(run: str, event: EventStatus) -> None:
         say_under_the_cell(run, event.message, is_warning=True)
 
 
-def _goes_by_order(graph: Graph, node: Node) -> bool:
+def _goes_by_order(plan: SpreadPlan, node: Node) -> bool:
     """Return whether the order of a node's items is known to change its results, or the user's code decides that."""
     facts = facts_of(node)
-    is_own_step = has_own_code(node) and node.spread != "anywhere" and not isinstance(node, Sink)
+    is_own_step = has_own_code(node) and plan._may_keep_state(node) and not isinstance(node, Sink)
     sorts_by_itself = facts.sorts and facts.lineage != "key"
-    return facts.by_arrival is not False or (is_own_step and not sorts_by_itself) or _shows_versions(graph, node)
+    return facts.by_arrival is not False or (is_own_step and not sorts_by_itself) or _shows_versions(plan.graph, node)
 
 
 def _shows_versions(graph: Graph, node: Node) -> bool:

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from inspect import getclosurevars, isfunction
-from itertools import chain, cycle
+from itertools import cycle
 from typing import Any, Literal
 
 from streamweave_lab.cluster.exchange import Marks
@@ -115,7 +115,11 @@ class SpreadPlan:
             if risk.is_foreseen:
                 on_order.setdefault(risk.node, risk.message)
         kinds = (on_order, self._advice_on_keys(), self._advice_on_rows())
-        return {name: " ".join(each[name] for each in kinds if name in each) for name in chain(*kinds)}
+        texts = {name: " ".join(each[name] for each in kinds if name in each) for name in self.places}
+        return {name: text for name, text in texts.items() if text}
+
+    def _may_keep_state(self, node: Node) -> bool:
+        return not _is_stateless(node)
 
     def _advice_on_rows(self) -> dict[str, str]:
         """Return a sentence for each node that gets many rows from other shards, in a graph that does little else."""

@@ -38,6 +38,14 @@ class StepsInOrder(Steps):
     in_order = True
 
 
+class Numbered(sw.Map):
+    number = 0
+
+    def on_batch(self, port, batch):
+        self.send("out", list(enumerate(batch.items, self.number)), batch.times)
+        self.number += len(batch.items)
+
+
 def once(key="id", name="once"):
     return sw.Deduplicate(name, key, within=inf)
 
@@ -81,6 +89,7 @@ BY_ORDER = {
     "TopK": lambda name, key: sw.TopK(name, 2, "v", unique=key or "site"),
     "Batches": lambda name, key: Batches(name, 4, key=key),
     "Sample": lambda name, key: sw.Sample(name, 0.5),
+    "a Map with state": lambda name, key: Numbered(name, dict),
     "Take": lambda name, key: sw.Take(name, 30),
 }
 

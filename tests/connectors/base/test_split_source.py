@@ -216,7 +216,7 @@ def test_a_source_that_is_restarted_continues_where_it_was():
 
     class Failing(Reader):
         def read(self, splits, limit, timeout):
-            if self.at["a"] >= 30 and failures:
+            if self.at.get("a", 0) >= 30 and failures:
                 raise failures.pop()
             return super().read(splits, 10, timeout)
 

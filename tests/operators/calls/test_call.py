@@ -326,13 +326,13 @@ def test_a_wrong_number_of_results_fails_the_batch_without_another_attempt(answe
 
 
 def test_a_plain_function_runs_in_as_many_threads_as_the_concurrency_which_end_with_the_run():
-    together = threading.Barrier(4, timeout=60)
+    together, threads = threading.Barrier(4, timeout=60), set()
 
     def meet(_):
         together.wait()
-        return threading.current_thread()
+        threads.add(threading.current_thread())
 
-    threads = {*job(meet, range(12), concurrency=4).run_to_end()["out"].items}
+    job(meet, range(12), concurrency=4).run_to_end()
     assert len(threads) == 4
     for thread in threads:
         thread.join(60)

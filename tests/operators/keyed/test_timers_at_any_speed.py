@@ -17,6 +17,7 @@ from streamweave_lab.cluster.exchange.blocks import carried_by
 from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter.frames import summary_message
+from tests.on_shards import warned_of_order
 from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.status.findings import findings
 from streamweave_lab.testing import Drive, check_logic, run_interleaved
@@ -94,12 +95,13 @@ def results(run):
     return by_key(run["out"].items)
 
 
-def check_every_way(steps, rows, lag, seed, expected, *, kind=Watchdog, on_shards=True):
+def check_every_way(steps, rows, lag, seed, expected, *, kind=Watchdog, on_shards=True, may_warn=False):
     graph = job(replay(rows, lag), *steps, kind=kind)
     assert results(graph.run_to_end()) == expected
     assert results(run_interleaved(graph, Random(seed))) == expected
     if on_shards:
-        assert results(graph.run_to_end(shards=2 + seed % 2)) == expected
+        run = graph.run_to_end(shards=2 + seed % 2)
+        assert results(run) == expected or (may_warn and "dog" in warned_of_order(run))
 
 
 WITH_MODEL = {
@@ -125,10 +127,11 @@ def test_timers_agree_with_plain_python_behind(before, seed):
     steps, model = WITH_MODEL[before]
     rows, lag = random_rows(seed), (0, 2.5, 10)[seed % 3]
     stream = model(from_source(rows, lag))
-    on_shards = before != "Deduplicate"  # its key is another, so the items of ours meet from several shards
-    check_every_way(steps(), rows, lag, seed, by_key(watched(stream)), on_shards=on_shards)
-    on_shards = on_shards and seed > 1  # only among the long tests
-    check_every_way(steps(), rows, lag, seed, by_key(watched_in_order(stream)), kind=InOrder, on_shards=on_shards)
+    may_warn = before == "Deduplicate"  # its key is another, so the items of ours meet from several shards
+    check_every_way(steps(), rows, lag, seed, by_key(watched(stream)), may_warn=may_warn)
+    on_shards = seed > 1  # only among the long tests
+    in_order = by_key(watched_in_order(stream))
+    check_every_way(steps(), rows, lag, seed, in_order, kind=InOrder, on_shards=on_shards, may_warn=may_warn)
 
 
 HOLDERS = {
