@@ -17,11 +17,11 @@ from streamweave_lab.cluster.exchange.blocks import carried_by
 from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter.frames import summary_message
-from tests.on_shards import warned_of_order
 from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.status.findings import findings
 from streamweave_lab.testing import Drive, check_logic, run_interleaved
 from tests.cluster.moving.stages import Journey, Stage
+from tests.on_shards import warned_of_order
 from tests.operators.keyed.one_at_a_time import (
     InOrder,
     Watchdog,
