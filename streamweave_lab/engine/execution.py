@@ -64,7 +64,7 @@ from streamweave_lab.engine.readings.read_progress import ProgressReader
 from streamweave_lab.engine.readings.read_servers import Outside
 from streamweave_lab.engine.replacing.succession import Left, Succession
 from streamweave_lab.engine.reports import Checkpointed
-from streamweave_lab.engine.starting.resume_events import announce_resume, warn_of_inherited_state
+from streamweave_lab.engine.starting.resume_events import announce_resume, warn_of_inherited_state, watch_outer_state
 from streamweave_lab.errors import AbandonedError, ConfigError, RunFailedError, StateError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import how_many
@@ -254,6 +254,7 @@ class Execution:
             announce_resume(self, resume)
         else:
             warn_of_inherited_state(self)
+        watch_outer_state(self)
 
     def renew_first_values(self) -> None:
         """Give the nodes the values that their `__init__` had made, without the changes of earlier runs. Acts once."""

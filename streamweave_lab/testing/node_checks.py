@@ -25,6 +25,8 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.core.event_time.item_watermarks import needs_each_watermark
 from streamweave_lab.engine.core.event_time.watermarks import Watermarker
+from streamweave_lab.engine.core.snapshots.first_values import throwaway_copy
+from streamweave_lab.engine.core.snapshots.outer_state import watching_trial
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.fields.settings import defaults_of, problems_with, settings_of
@@ -72,17 +74,18 @@ def check_logic(
     lag = seconds_if_duration("check_logic", "lag", lag)
     if config is None and (problems := tuple(problems_with(node, defaults_of(settings_of(node))))):
         raise ConfigError(node.name, problems)  # else the node would refuse every item, and so pass all checks
-    check = _Check(node, _rows(items, times, ports), config, lag, in_order)
-    check.check_items_unchanged()
-    reference = check.run_uninterrupted(cuts=[])
-    if all_leave:
-        check.check_all_leave(reference)
-    random = Random(seed)  # noqa: S311 - not used for secrets
-    for number in range(rounds):
-        cuts = [*range(len(items))] if number == 0 else check.random_cuts(random)  # first, each item comes alone
-        check.run_uninterrupted(cuts, like=reference)
-        check.run_interrupted(cuts, random, reference.outcome)
-    check.run_interrupted([], random, reference.outcome)  # without cuts
+    check = _Check(throwaway_copy(node), _rows(items, times, ports), config, lag, in_order)
+    with watching_trial([node]):
+        check.check_items_unchanged()
+        reference = check.run_uninterrupted(cuts=[])
+        if all_leave:
+            check.check_all_leave(reference)
+        random = Random(seed)  # noqa: S311 - not used for secrets
+        for number in range(rounds):
+            cuts = [*range(len(items))] if number == 0 else check.random_cuts(random)  # first, each item comes alone
+            check.run_uninterrupted(cuts, like=reference)
+            check.run_interrupted(cuts, random, reference.outcome)
+        check.run_interrupted([], random, reference.outcome)  # without cuts
     return reference.drive
 
 

@@ -22,6 +22,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.columns.plan import ColumnsChannel
+from streamweave_lab.engine.core.failures.first_items import FIRST_ITEMS
 from streamweave_lab.engine.core.fused_loop import Link, Program
 from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE
 from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -226,8 +227,15 @@ class Chain:
             runner.node.reject(each, error, time)
         runner.taken = 0
 
+    def _is_recording(self) -> bool:
+        """Return whether a member still copies its first items, which the loop cannot do."""
+        is_early = sum(self._head.items_in.values()) < FIRST_ITEMS
+        return is_early and any(runner.first_items and runner.first_items.records for runner in self.members)
+
     def _found_quick(self) -> bool:
         """Return whether the members were quick enough in their own last turns. If so, fuse them again."""
+        if self._is_recording():
+            return False
         if self.unshared:
             self.share_out(0, 0.0)
         before = self._before

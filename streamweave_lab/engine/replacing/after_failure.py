@@ -20,6 +20,7 @@ from weakref import ref
 
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.checkpoints.writer import Cut
+from streamweave_lab.engine.core.failures.first_items import FIRST_ITEMS
 from streamweave_lab.engine.core.failures.stopped_state import has_processed_items, settle, snapshots_with_inputs
 from streamweave_lab.engine.core.runners.base import NodeFailed
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
@@ -35,8 +36,8 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.graph.walks import nodes_before
+from streamweave_lab.operators.values.originals import MAKE_A_NEW_ITEM, is_mutable
 from streamweave_lab.showing import how_many, some_of
-from streamweave_lab.tracebacks.changed_item import seems_to_have_changed
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
@@ -130,12 +131,28 @@ def _check_for_half_done_items(run: Execution, cut: Cut) -> None:
             if run.checkpoints is not None and not earlier_state(run).harm:
                 raise _NotKeptError(f"{name} may have changed its state for an item that is not done")
             run.events.add("data.item_half_done", warning, level="warning", node=name)
-        elif (failure := runner.stopped_at) is not None and seems_to_have_changed(failure.item, failure.error):
-            warning = (
-                f"{name} seems to have changed its item before it raised, and a resume gives it the changed one; "
-                f"let the code make a new item instead, as in {{**row, 'price': 0}}"
-            )
+        elif warning := _perhaps_changed(run, runner):
             run.events.add("data.item_half_done", warning, level="warning", node=name)
+
+
+def _perhaps_changed(run: Execution, runner: NodeRunner) -> str:
+    """Return a warning if a resume repeats an item that the user's code has had, and that has no copy; otherwise ""."""
+    if not runner.shows_items_to_user:
+        return ""
+    is_given_back = runner.stopper.given_back and not runner.stopper.is_inside
+    repeated = [runner.stopped_at.item] if runner.stopped_at and is_given_back else []
+    repeated += [item for _, entry in runner.in_progress() if isinstance(entry, Batch) for item in entry.items]
+    originals = runner.originals()
+    doubtful = next((item for item in repeated if id(item) not in originals and is_mutable(item)), None)
+    if doubtful is None:
+        return ""
+    may_quote = run.graph.redact is show_item
+    item = run.events.texts.item(runner.reading.target, doubtful, 80) if may_quote else "an item"
+    return (
+        f"{runner.node.name} gets {item} again at a resume, and whether its code has changed that in place is not "
+        f"known, because only the first {FIRST_ITEMS:,} items are copied, if they are small; if the code changes "
+        f"items, start without resume=, and {MAKE_A_NEW_ITEM}"
+    )
 
 
 def _half_done(run: Execution, runner: NodeRunner) -> str:

@@ -21,6 +21,7 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots import made_with
 from streamweave_lab.engine.core.snapshots.capture import migrated
 from streamweave_lab.engine.core.snapshots.initials import declared_initials, edited_initials, ignored_edit_text
+from streamweave_lab.engine.core.snapshots.outer_state import watching_trial
 from streamweave_lab.engine.resuming.changed_nodes import compare_nodes
 from streamweave_lab.engine.resuming.going_back import Effect, plan_way_back
 from streamweave_lab.engine.resuming.restore_trial import opened_copy, writes_outside
@@ -116,7 +117,8 @@ def with_shadow_run(
     report: Rehearsal, graph: Graph, snapshots: Mapping[str, NodeSnapshot], items: int, config: Config | None
 ) -> Rehearsal:
     """Do a shadow run with `items` items of each source, and return `report` with its result added."""
-    shadow = run_shadow(graph, snapshots, items, config)
+    with watching_trial(graph):
+        shadow = run_shadow(graph, snapshots, items, config)
     if not shadow.failed:
         return replace(report, shadow=shadow)
     problem = f"the shadow run failed in {shadow.failed}"

@@ -29,6 +29,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait
 from streamweave_lab.grouping import totals
+from streamweave_lab.operators.values.originals import copy_for_trial
 from streamweave_lab.showing import show_text
 
 _BATCH_ITEMS = 256
@@ -225,6 +226,7 @@ def _limited_subclass(kind: type[Source[Any]], items: int) -> type[Source[Any]]:
         elif isinstance(answer, list) and answer:
             self.brought += len(answer)
             self.quiet = 0
+            return [*map(copy_for_trial, answer)]
         else:
             self.quiet += 1
         return answer

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.snapshots.capture import UNSAVED
 from streamweave_lab.engine.core.snapshots.code_marks import nodes_with_new_code
+from streamweave_lab.engine.core.snapshots.outer_state import OuterState
 from streamweave_lab.engine.core.snapshots.own_state import as_attributes, left_by_earlier_runs
 from streamweave_lab.engine.readings.read_losses import read_earlier_losses
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell, what_changed, what_is_new
@@ -78,6 +79,18 @@ def warn_of_inherited_state(run: Execution) -> None:
                 f"large or impossible to copy; set it up in opened(), not in __init__"
             )
             run.events.add("data.state_inherited", message, level="warning", node=name)
+
+
+def watch_outer_state(run: Execution) -> None:
+    """Warn of the state that earlier runs and trials have left outside the nodes, and note what this run leaves."""
+
+    def positions() -> dict[str, int]:
+        return {runner.node.name: runner.source.position for runner in run.core.sources}
+
+    state = OuterState(run.graph)
+    for name, message in state.inherited(positions() if run.resume_from and run.resume_from.kept else None):
+        run.events.add("data.state_inherited", message, level="warning", node=name)
+    run.before_halt(lambda: state.end(positions()))
 
 
 def _announce_changes(run: Execution, resume: Resume) -> None:

@@ -40,9 +40,9 @@ from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Se
 _KEYED_HOOKS = {"on_item", "on_timer", "on_timeout", "on_key_expired", *HOOKS_WITHOUT_ITEMS}
 
 
-@dataclass(eq=False, slots=True)
+@dataclass(eq=False, frozen=True, slots=True)
 class Made:
-    """An item, and the steps of which it is made."""
+    """An item, and the steps of which it is made. It is frozen, so that a Retry copies it with its item."""
 
     item: Any
     parents: tuple[Step, ...]
@@ -131,7 +131,7 @@ class _JoinedInWindows(_Wrapped):
         node, wrapper = self.node, super().take(step, item)
         with suppress(Exception):  # the node refuses such an item
             start, end = node._every.bounds(step.time)
-            wrapper.span = Span(start, end, node._join_keys.of(node._outbox.reading.port, item))
+            wrapper = Made(item, (step,), Span(start, end, node._join_keys.of(node._outbox.reading.port, item)))
         return wrapper
 
 

@@ -20,13 +20,13 @@ from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.engine.tracing.copies import copy_of_item
 from streamweave_lab.engine.tracing.lateness import record_late
 from streamweave_lab.engine.tracing.lineage import Made, lineage_of
 from streamweave_lab.engine.tracing.steps import Move, Step
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import END, Wait
+from streamweave_lab.operators.values.originals import copy_for_trial
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 from streamweave_lab.showing import printable_line
 
@@ -258,8 +258,7 @@ class RecordedSource(_RecordedMoves, SourceRunner):
             self._arriving = step
             sent_before = self.items_out["out"]
             try:
-                # A step may change the item in place, and a run must still find the user's list as it was.
-                super().deliver([copy_of_item(item) if type(item).__hash__ is None else item])
+                super().deliver([copy_for_trial(item)])
             finally:
                 self._arriving = None
             if self.items_out["out"] > sent_before:

@@ -14,6 +14,7 @@ from streamweave_lab.engine.core.columns.plan import ColumnPlan
 from streamweave_lab.engine.core.interfaces import Fact, Reported, RunFailed
 from streamweave_lab.engine.core.opening import open_nodes, runner_class
 from streamweave_lab.engine.core.runners.node import NodeRunner
+from streamweave_lab.engine.core.snapshots.outer_state import watching_trial
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.starting.calling_thread import interruptible
@@ -102,10 +103,12 @@ class TracedCore(Core):
 def record(graph: Graph, config: Config | None, items: int, inputs: Mapping[str, Any]) -> Recording:
     """Run the first `items` items, and return what happened. The arguments and errors are those of `Graph.trace`."""
     check_traceable(graph, items, inputs)
-    core = TracedCore(graph, [copy_of_node(node, inputs) for node in graph], config, items)
+    nodes = [copy_of_node(node, inputs) for node in graph]
+    core = TracedCore(graph, nodes, config, items)
     core.recording.has_given_inputs = bool(inputs)
     try:
-        with interruptible(), collecting_less_often():
+        with interruptible(), collecting_less_often(), watching_trial(nodes) as outer_state:
+            core.recording.notes += [printable_line(message) for _, message in outer_state.inherited()]
             _open(core, config)
             facts = _run(core)
         _end_unused_steps(core)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import math
+from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, NotAwaitedError
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.operators.function_base import FunctionNode
+from streamweave_lab.operators.values.originals import MAKE_A_NEW_ITEM, Original
 
 ErrorTypes = type[Exception] | tuple[type[Exception], ...]
 
@@ -28,6 +30,7 @@ class Attempting(FunctionNode):
     _retries = 0
     _tell_at = -math.inf
     """The time from which the next retry is reported."""
+    _has_warned_of_change = False
 
     def _set_attempts(
         self, attempts: int, delay: Duration, backoff: float, max_delay: Duration | None, errors: ErrorTypes
@@ -46,6 +49,18 @@ class Attempting(FunctionNode):
         self._delay = delay
         self._backoff = float(backoff)
         self._errors = error_types
+
+    def _item_again(self, original: Original, *, is_in_use: bool = False) -> Any:
+        """Return an item as it was before a failed attempt. Warn once if it has changed, and cannot be copied."""
+        item = original.value(is_in_use=is_in_use)
+        if item is original.item and not self._has_warned_of_change and original.has_changed():
+            self._has_warned_of_change = True
+            message = (
+                f"{self.name} has changed an item in a failed attempt, and goes on with the changed "
+                f"{type(item).__name__}, which is too large or impossible to copy; {MAKE_A_NEW_ITEM}"
+            )
+            self.tell("data.item_half_done", message, "warning")
+        return item
 
     def _wait_after(self, error: BaseException, attempts_made: int) -> float | None:
         """Count a failed attempt. Return the seconds until the next one; None if it was the last."""

@@ -42,6 +42,10 @@ class Call(Step[I_contra, O_co], Attempting):
     header Retry-After in its `headers` or `response.headers`, the node begins no call for that long,
     and that wait takes the place of `delay`.
 
+    With `attempts` above 1, each attempt and the port `error` get the item as it came: a copy, if a failed attempt has
+    changed it. Connections and locks in it are not copied, nor is an item with over 32 MB of arrays or 4 MB of other
+    data. If such a large item is seen to change, `data.item_half_done` warns.
+
     An attempt that takes more than `timeout` fails with a CallTimeoutError. A coroutine is cancelled; a thread cannot
     be, so it is abandoned, and no longer counts for `concurrency`. A node abandons at most 100 calls; the next hangs.
 

@@ -29,6 +29,8 @@ from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.operators.calls.attempts import Attempting
 from streamweave_lab.operators.clocked.delay import PostponingStep
 from streamweave_lab.operators.function_base import is_async
+from streamweave_lab.operators.values.originals import Original
+from streamweave_lab.operators.values.value_shapes import SCALARS
 
 
 class Retry(PostponingStep[I_contra, O_co], Attempting):
@@ -41,7 +43,7 @@ class Retry(PostponingStep[I_contra, O_co], Attempting):
     The item leaves by `error` with its last failure, or at once with one that is not among `errors`. A coroutine
     function is awaited, for at most `concurrency` items at a time, and an attempt that takes more than `timeout`
     seconds is cancelled and fails with a CallTimeoutError. With `config=FlightsConfig` the node calls
-    `f(item, config)` with the current configuration.
+    `f(item, config)` with the current configuration. Each attempt gets the item as it came, as in a `Call`.
 
     Other items pass those that wait, so the order may change. Waiting items hold the frontier back, and checkpoints
     save them. The end of the input and a drain wait for their attempts. Once `hold` items wait, the sender waits, as
@@ -124,10 +126,12 @@ class Retry(PostponingStep[I_contra, O_co], Attempting):
 
     def _release(self, item: Any, time: float | None, attempts_made: int) -> None:
         """Make one attempt with a plain function, and send the result, keep the item for later, or reject it."""
+        original = Original(item) if type(item) not in SCALARS and self._attempts > 1 else None
         try:
             result = self._checked_logic(item)
         except item_failure() as error:
-            if self._try_later(item, time, attempts_made + 1, error) or stopper_of(self).stops_at(item, error):
+            given, item = item, self._item_again(original) if original else item
+            if self._try_later(item, time, attempts_made + 1, error) or stopper_of(self).stops_at(given, error):
                 return
             if stopper_of(self).stops_for(item, error, time):
                 self._postpone(self._alarm.now(), item, time)  # a resume gives it all attempts again

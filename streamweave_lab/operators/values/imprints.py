@@ -8,7 +8,7 @@ has that same object.
 from __future__ import annotations
 
 import pickle
-from collections.abc import Container
+from collections.abc import Callable, Container
 from contextlib import suppress
 from functools import lru_cache
 from io import BytesIO, StringIO
@@ -48,16 +48,26 @@ def is_handle(kind: Any) -> bool:
 
 
 class Imprint:
-    """A value as it is now, as far as `max_work` reaches. Parts whose ids are in `shared` are treated as handles."""
+    """A value as it is now, as far as `max_work` reaches. Parts whose ids are in `shared` are treated as handles.
+
+    `is_opaque` says of which classes the objects are handles.
+    """
 
     def __init__(
-        self, value: Any, shared: Container[int] = (), *, max_work: int = MAX_WORK, for_copies: bool = False
+        self,
+        value: Any,
+        shared: Container[int] = (),
+        *,
+        max_work: int = MAX_WORK,
+        for_copies: bool = False,
+        is_opaque: Callable[[Any], bool] = is_handle,
     ) -> None:
+        self._is_opaque = is_opaque
         self._shared = shared
         self._max_work = max_work
         self._room = MAX_COPIED_BYTES if for_copies else 0
         self._chunks: list[bytes] = []
-        self._checksum = _outer_length(value, shared)  # so that growth shows also beyond `max_work`
+        self.checksum = _outer_length(value, shared)  # so that growth shows also beyond `max_work`
         self.work = 0
         self.handles: dict[int, Any] = {}
         """The parts that are recorded by their identity, by id."""
@@ -70,7 +80,8 @@ class Imprint:
 
     def matches(self, value: Any) -> bool:
         """Return whether `value` is like the recorded one."""
-        return Imprint(value, self._shared, max_work=self._max_work)._checksum == self._checksum
+        now = Imprint(value, self._shared, max_work=self._max_work, is_opaque=self._is_opaque)
+        return now.checksum == self.checksum
 
     def copy(self, otherwise: Any) -> Any:
         """Return a new value like the recorded one; `otherwise` if none can be made."""
@@ -83,7 +94,7 @@ class Imprint:
     def write(self, chunk: Any) -> None:
         """Take the next part of the pickle. Raises: OverflowError to end the pickler's work."""
         data = pickle.PickleBuffer(chunk).raw()
-        self._checksum = crc32(data[: self._max_work], self._checksum)
+        self.checksum = crc32(data[: self._max_work], self.checksum)
         self.work += len(data) * (_WORK_PER_PICKLED_BYTE if type(chunk) is bytes else 1)
         if self.work > self._max_work:
             raise OverflowError
@@ -143,7 +154,7 @@ class _Pickler(pickle.Pickler):
             return NotImplemented
         self.imprint.work += _WORK_PER_OBJECT
         with suppress(Exception):  # what cannot be pickled is a handle too, and so is what is pickled by its name
-            if not is_handle(value.__class__) and not isinstance(recipe := value.__reduce_ex__(5), str):
+            if not self.imprint._is_opaque(value.__class__) and not isinstance(recipe := value.__reduce_ex__(5), str):
                 return recipe
         self.imprint.handles[id(value)] = value
         return _handle, (id(value),)

@@ -373,15 +373,6 @@ def test_with_a_store_a_line_that_was_corrected_in_its_file_is_read_again(tmp_pa
     assert run["out"].items == [{"n": 1}, {"n": 2}, {"n": 3}]
 
 
-def test_a_function_that_changes_its_item_before_it_raises_gets_a_warning():
-    def double(row):
-        row["n"] *= 2
-        return 1 // row["n"]
-
-    with pytest.warns(RuntimeWarning, match="m seems to have changed its item before it raised"):
-        asyncio.run(failed(totals(sw.Map("m", double), rows=[{"n": 0}])))
-
-
 def test_an_item_that_fails_again_is_said_to_be_from_the_earlier_run_and_fills_no_store(store):
     async def main():
         for _ in range(6):

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.capture import capture
-from streamweave_lab.engine.core.snapshots.unread import OWN_INPUT, UNREAD, entry_of
+from streamweave_lab.engine.core.snapshots.unread import OWN_INPUT, UNREAD, entry_of, with_originals
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.grouping import grouped
 
@@ -40,7 +40,8 @@ def snapshots_with_inputs(core: Core) -> dict[str, NodeSnapshot]:
         snapshots[runner.node.name] = snapshot = core.final_snapshots.get(runner.node.name) or capture(
             runner, is_final=True
         )
-        unread = grouped((edge, entry_of(waiting)) for edge, waiting in _waiting_for(runner))
+        originals = runner.originals()
+        unread = grouped((edge, entry_of(with_originals(waiting, originals))) for edge, waiting in _waiting_for(runner))
         if unread:
             snapshot.marks[UNREAD] = unread
         if runner.stopper.is_inside and runner.ins:  # so that the node acts on its last watermarks again

@@ -37,6 +37,7 @@ from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.graph.items.stopping import Stopper
 from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.values.originals import Original
 
 _GRACE_SECONDS = 1.0
 """How long a call that has timed out may clean up before its item leaves."""
@@ -54,6 +55,7 @@ class _Slot:
         "is_timed_out",
         "item",
         "mark",
+        "original",
         "result",
         "time",
         "timeout",
@@ -66,6 +68,8 @@ class _Slot:
     """When its call began."""
     timeout: float | None
     """The node's timeout at that moment."""
+    original: Original
+    """The item before its call. It is set only where calls are repeated."""
 
     def __init__(
         self, item: Any, time: float | None, mark: tuple[Channel, Watermark | Barrier] | None = None, came: float = 0.0
@@ -234,6 +238,11 @@ class AsyncRunner(NodeRunner):
                 yield slot.mark
             elif self._is_owed(slot):
                 yield slot.channel, self._batch_of(slot)
+
+    def originals(self) -> dict[int, Any]:
+        """Also return the items that were recorded for another attempt."""
+        recorded = [slot for slot in self.slots if hasattr(slot, "original") and slot.original.is_whole]
+        return super().originals() | {id(slot.item): slot.original.value(is_in_use=True) for slot in recorded}
 
     def _batch_of(self, slot: Any) -> Batch:
         return Batch([slot.item], None if slot.time is None else [slot.time])

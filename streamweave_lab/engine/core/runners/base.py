@@ -19,6 +19,7 @@ from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.batch_size import TurnCost
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.failures.error_kinds import ErrorKind, kind_of_error
+from streamweave_lab.engine.core.failures.first_items import FirstItems
 from streamweave_lab.engine.core.failures.reopening import Reopening
 from streamweave_lab.engine.core.interfaces import (
     IDLE,
@@ -28,7 +29,7 @@ from streamweave_lab.engine.core.long_work import LongWork
 from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
 from streamweave_lab.engine.core.snapshots.own_state import OwnState
 from streamweave_lab.graph.batch import Batch, Failure, behind
-from streamweave_lab.graph.facts import facts_of, overridden_hooks
+from streamweave_lab.graph.facts import facts_of, has_own_code, overridden_hooks
 from streamweave_lab.graph.items.stopping import Stopper
 from streamweave_lab.graph.node import Node, configure_node
 from streamweave_lab.graph.supervision import ESCALATE
@@ -202,6 +203,8 @@ class RunnerBase:
         """Items of the turn in progress. They are lost if it fails."""
         self.stopper = Stopper()
         """Lets the node stop at an item that fails the run, once `let_stop` was called."""
+        self.first_items: FirstItems | None = None
+        """While the node gets its first items: their copies, for a resume after a failure."""
         self.marking = False
         """Whether the turn in progress handles a watermark or a barrier. A failure then ends the run."""
         self.wakeup_due = False
@@ -391,6 +394,17 @@ class RunnerBase:
         is_supervised = self.core.graph.supervise.get(self.node.name, ESCALATE).policy != "escalate"
         has_own_way = "reject" in overridden_hooks(self.node) and "reject" not in self.node.outputs
         self.stopper.stops_at_errors = not (self.outs.get("error") or is_supervised or has_own_way)
+        if self.shows_items_to_user:
+            self.first_items = FirstItems(overlaps=self.node.awaits)
+
+    @property
+    def shows_items_to_user(self) -> bool:
+        """Whether the user's code gets the items of the node's inputs, and so could change them."""
+        return bool(self.ins) and (has_own_code(self.node) or any(map(callable, self.facts.functions)))
+
+    def originals(self) -> dict[int, Any]:
+        """Return what items were before the user's code got them, as far as that is known, by the id of each."""
+        return {} if self.first_items is None else self.first_items.originals()
 
     def _fail_at(self, item: Any, error: BaseException, time: float | None) -> None:
         failure, _ = self._count_failure(item, error, time)

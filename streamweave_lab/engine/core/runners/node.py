@@ -159,6 +159,8 @@ class NodeRunner(RunnerBase):
             self.drop("stopped", n)
             return n
         self.reading = channel
+        if self.first_items is not None and not self.first_items.note(batch.items):
+            self.first_items = None
         self.process(channel.port, batch)  # normally the node's `on_batch`
         if self.node._emitted:
             self.node.flush()

@@ -128,6 +128,11 @@ class WorkersRunner(AsyncRunner):
         self._handed_out += len(batch.items)
         self._dispatch()
 
+    @property
+    def shows_items_to_user(self) -> bool:
+        """Whether the function gets the items themselves. A process gets copies."""
+        return self.map.on == "threads"
+
     def wake(self) -> None:
         """Start waiting work again after a pause."""
         self._dispatch()

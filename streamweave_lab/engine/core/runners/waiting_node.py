@@ -22,6 +22,8 @@ from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.graph.batch import Barrier, Batch
 from streamweave_lab.operators.clocked.delay import Delay, WaitingStep
 from streamweave_lab.operators.clocked.retry import Retry
+from streamweave_lab.operators.values.originals import Original
+from streamweave_lab.operators.values.value_shapes import SCALARS
 
 
 class WaitingRunner(SelectiveRunner):
@@ -125,6 +127,12 @@ class AsyncRetryRunner(AsyncRunner, WaitingRunner):
         self.hand_out("in", Batch([item], None if time is None else [time]))
         return self.slots[-1]  # `hand_out` has added this record of the call
 
+    def _give_to_workers(self, slots: list[_Slot]) -> None:
+        for slot in slots:
+            if type(slot.item) not in SCALARS and self.node._attempts > 1:
+                slot.original = Original(slot.item)
+        super()._give_to_workers(slots)
+
     def _has_items(self) -> bool:
         # `_in_flight` of the Retry has the items whose repeated attempts are under way.
         return bool(self.node._in_flight) or super()._has_items()
@@ -142,6 +150,8 @@ class AsyncRetryRunner(AsyncRunner, WaitingRunner):
         retries = [slot for slot in ready if slot in self.node._in_flight]
         settled = []
         for slot in ready:
+            if slot.error is not None and hasattr(slot, "original"):
+                slot.item = self.node._item_again(slot.original, is_in_use=slot.is_timed_out)
             will_retry = self.node._end_attempt(slot, slot.item, slot.time, slot.error)
             if not will_retry:
                 settled.append(slot)
@@ -152,6 +162,8 @@ class AsyncRetryRunner(AsyncRunner, WaitingRunner):
     def finish_work(self) -> None:
         """End the attempts. Repeated ones wait in the node again, because watermarks have passed their items."""
         super().finish_work()
+        originals = self.originals()
         for slot in [slot for slot in self.slots if slot in self.node._in_flight]:
             self.slots.remove(slot)
-            self.node._postpone(self.node._alarm.now(), slot.item, slot.time, self.node._in_flight.pop(slot))
+            item = originals.get(id(slot.item), slot.item)
+            self.node._postpone(self.node._alarm.now(), item, slot.time, self.node._in_flight.pop(slot))

@@ -13,6 +13,7 @@ from dataclasses import is_dataclass
 from typing import Any
 
 from streamweave_lab.engine.core.snapshots.first_values import FirstValue, first_values
+from streamweave_lab.engine.core.snapshots.outer_state import GLANCE
 from streamweave_lab.engine.core.snapshots.ownership import parts_of, users_attributes
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
@@ -20,15 +21,12 @@ from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.values.imprints import Imprint, is_handle, whole_imprint
 from streamweave_lab.typehints import signature_of
 
-_GLANCE = 1_000_000
-"""The work of comparing one attribute while items flow, which takes a few milliseconds."""
-
 
 class _Seen:
     """The value of an attribute at one moment."""
 
     def __init__(self, value: Any, shared: set[int]) -> None:
-        self._beginning = Imprint(value, shared, max_work=_GLANCE)
+        self._beginning = Imprint(value, shared, max_work=GLANCE)
         self._whole = None if self._beginning.is_complete else whole_imprint({"": value}, shared, for_copies=False)
 
     def matches(self, value: Any, *, is_thorough: bool) -> bool:

@@ -40,6 +40,14 @@ def entry_of(waiting: Batch | Watermark) -> list[Any]:
     return [rows.items[:], plain_times(rows.times), watermarks_of(rows.times)]
 
 
+def with_originals(waiting: Batch | Watermark, originals: Mapping[int, Any]) -> Batch | Watermark:
+    """Return a batch with its items as they were before a call. `originals` has those by the ids of the items."""
+    if isinstance(waiting, Watermark) or not originals:
+        return waiting
+    rows = as_rows(waiting)
+    return Batch([originals.get(id(item), item) for item in rows.items], rows.times)
+
+
 def from_entry(entry: list[Any]) -> Batch | Watermark:
     """Return what `entry_of` was given."""
     match entry:

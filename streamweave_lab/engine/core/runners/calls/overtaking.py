@@ -11,7 +11,7 @@ from typing import Any
 
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
-from streamweave_lab.engine.core.snapshots.unread import UNREAD, entry_of, items_in
+from streamweave_lab.engine.core.snapshots.unread import UNREAD, entry_of, items_in, with_originals
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Barrier
 from streamweave_lab.operators.values.copies import copy_state
@@ -42,7 +42,13 @@ class OvertakingRunner(AsyncRunner):
     def _due_to_overtake(self) -> Barrier | None:
         """Return the barrier that overtakes now. A suspend first lets the calls end, so that they are not repeated."""
         barrier = self._overtaking()
-        return None if barrier is not None and barrier.last and self.slots_used else barrier
+        if barrier is None or (barrier.last and self.slots_used) or self._has_unrecorded_calls():
+            return None
+        return barrier
+
+    def _has_unrecorded_calls(self) -> bool:
+        """Return whether a call may be changing an item that `originals` lacks, so that it cannot be saved."""
+        raise NotImplementedError
 
     @property
     def _expects_barrier(self) -> bool:
@@ -69,7 +75,8 @@ class OvertakingRunner(AsyncRunner):
 
         channel = self.ins[0]
         before: Any = takewhile(lambda each: not isinstance(each[1], Barrier), self.in_progress())
-        entries = [entry_of(entry) for _, entry in before]
+        originals = self.originals()
+        entries = [entry_of(with_originals(entry, originals)) for _, entry in before]
         try:
             encode(entries)
         except StateError:

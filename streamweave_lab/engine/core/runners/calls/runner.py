@@ -24,6 +24,8 @@ from streamweave_lab.engine.core.runners.node import _TICK
 from streamweave_lab.engine.starting.virtual_time import really_sleep_during, really_wait
 from streamweave_lab.operators.calls.call import Call
 from streamweave_lab.operators.calls.pace import Pace
+from streamweave_lab.operators.values.originals import Original, is_mutable
+from streamweave_lab.operators.values.value_shapes import SCALARS
 from streamweave_lab.showing import duration
 
 _MOST_AHEAD = 1000
@@ -49,6 +51,12 @@ class _Attempt(_Slot):
     def suspects(self) -> list[Any]:
         return list(self.item)
 
+    def record_items(self) -> None:
+        """Record the items, because the call is about to begin."""
+        for slot in self.members:
+            if type(slot.item) not in SCALARS:
+                slot.original = Original(slot.item)
+
 
 class CallRunner(OvertakingRunner):
     """Begins a call whenever a worker is free, its items are ready, and the rate and the server allow it."""
@@ -65,6 +73,8 @@ class CallRunner(OvertakingRunner):
         self._resting: list[tuple[float, int, _Attempt]] = []
         """A heap of further attempts, each after its time and a serial number."""
         self._unfinished = 0
+        self._keeps_originals = node._attempts > 1
+        """Whether an item may be needed again after its call has begun: for a retry, or an overtaking barrier."""
         self._pace: Pace | None = None
         self._away_until = -inf
         """The time that a server's Retry-After has named."""
@@ -146,6 +156,10 @@ class CallRunner(OvertakingRunner):
             "done, and waiting to leave": [slot.item for slot in self.slots if slot.done and slot.mark is None],
         }
 
+    def originals(self) -> dict[int, Any]:
+        """Also return the items that no call has had yet."""
+        return {id(slot.item): slot.item for slot in self._queued} | super().originals()
+
     def tuned(self, changes: Arguments) -> None:
         """Follow the node's new arguments, from the next call on."""
         super().tuned(changes)
@@ -185,6 +199,7 @@ class CallRunner(OvertakingRunner):
         self._cancel_timer()
         core = self.core
         self.is_stuck = self._seconds_to_wait(core.clock.now()) > _LONG_WAIT_SECONDS
+        self._keeps_originals |= self.is_stuck
         while (self._queued or self._resting) and len(self._begun) < min(self.slot_count, self._slow_start_calls):
             if core.paused or self.is_cancelled:
                 return
@@ -202,6 +217,8 @@ class CallRunner(OvertakingRunner):
                 self._pace.note_call(now)
                 really_wait(self._pace.interval + _READY_SECONDS)
             attempt = heappop(self._resting)[2] if retry_due <= now + _TICK else self._first_attempt()
+            if self._keeps_originals:
+                attempt.record_items()
             self._begun[attempt] = None
             super()._give_to_workers([attempt])
 
@@ -258,6 +275,8 @@ class CallRunner(OvertakingRunner):
         del self._begun[attempt]
         if self.core.clock.now() + _TICK >= self._away_until:
             self._slow_start_calls += 1
+        if attempt.error is not None:
+            self._undo_changes(attempt)
         if attempt.error is None or not self._try_later(attempt):
             self._unfinished -= len(attempt.members)
             for slot, result in zip_longest(attempt.members, attempt.result or ()):
@@ -266,6 +285,15 @@ class CallRunner(OvertakingRunner):
                 slot.done = True
         self._begin_calls()
         super()._end_call(attempt)
+
+    def _undo_changes(self, failed: _Attempt) -> None:
+        for slot in failed.members:
+            if hasattr(slot, "original"):
+                slot.item = self.node._item_again(slot.original, is_in_use=failed.is_timed_out)
+
+    def _has_unrecorded_calls(self) -> bool:
+        members = (slot for attempt in self._begun for slot in attempt.members)
+        return any(not hasattr(slot, "original") and is_mutable(slot.item) for slot in members)
 
     def _try_later(self, failed: Any) -> bool:
         """Obey the Retry-After of a failed attempt. Return whether its items get another one."""
