@@ -13,6 +13,7 @@ import sys
 from pathlib import PurePath
 from typing import Literal
 
+from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.installation import extra_command
 from streamweave_lab.showing import Advice, show, show_error
 
@@ -51,7 +52,10 @@ def user_failure() -> tuple[type[BaseException], ...]:
 
 
 class StreamweaveError(Exception):
-    """The base of all errors of this package."""
+    """The base of all errors of this package. Its text has the secrets of the environment and of addresses masked."""
+
+    def __str__(self) -> str:
+        return hide_undeclared(super().__str__())
 
 
 class _CodedError(StreamweaveError):

@@ -19,6 +19,7 @@ from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.output import say
 from streamweave_lab.cli.service.early_signals import EndedBySignal
 from streamweave_lab.cli.streams import OUTPUT, output_lost
+from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.errors import (
     ConfigError,
     GraphError,
@@ -85,7 +86,7 @@ def fail(message: str, code: Exit) -> NoReturn:
     """Print why the command fails, and end the process."""
     from streamweave_lab.ops.logs.journal import for_journal  # --help must not import `ops`
 
-    say(for_journal(f"streamweave-lab: {as_cli_options(message)}", "error"), err=True)
+    say(for_journal(f"streamweave-lab: {as_cli_options(hide_undeclared(message))}", "error"), err=True)
     sys.exit(code)
 
 

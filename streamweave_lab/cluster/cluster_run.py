@@ -47,6 +47,7 @@ from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import error_of, failure_of
 from streamweave_lab.status.losses import Loss, losses_text
+from streamweave_lab.tracebacks.masked_cause import masked_cause
 
 
 class ClusterRun(BaseRun):
@@ -163,7 +164,7 @@ class ClusterRun(BaseRun):
         shown = failed.error or failed.message
         error = self._cluster.error or RemoteError(failed.traceback or shown)
         failure = RunFailedError(self.name, failed.node or "", None, error, item_shown=failed.item, error_shown=shown)
-        failure.__cause__ = error
+        failure.__cause__ = masked_cause(error, self._cluster.secrets.hide)
         return failure
 
     def status(self) -> Status:

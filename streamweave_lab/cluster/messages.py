@@ -26,6 +26,7 @@ from streamweave_lab.cluster.plan.hot_keys import Summary
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.cluster.user_code.gather import UserCode, pack_with_code
+from streamweave_lab.config.masking import environment_secrets_in
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.errors import GraphError
@@ -91,6 +92,8 @@ class PackedJob:
     """The user's code that a worker needs to unpickle `data`."""
     origin: str = ""
     """The id of the job with which the run began. It stays when a standby takes over, whose job has another `id`."""
+    secrets: tuple[str, ...] = field(default=(), repr=False)
+    """The secrets of the coordinator's environment that `data` contains. A worker may not know them as secrets."""
 
 
 class Admission(NamedTuple):
@@ -211,6 +214,7 @@ def pack_job(job: Job, origin: str = "") -> PackedJob:
         store=job.store._where,
         data=data,
         code=code,
+        secrets=environment_secrets_in(data),
     )
 
 

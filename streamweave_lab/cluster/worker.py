@@ -31,6 +31,7 @@ from streamweave_lab.cluster.shard.pacing.pacer import Pacer
 from streamweave_lab.cluster.shard.store_proof import StoreProof
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.cluster.user_code.load import SentModules, other_installation
+from streamweave_lab.config.masking import remember
 from streamweave_lab.engine.events.event_log import KEPT
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.profiling.sources import SENT
@@ -54,6 +55,7 @@ class HostedJob:
     """The shards of one job in this process."""
 
     def __init__(self, packed: PackedJob) -> None:
+        remember(packed.secrets)
         job: Job = unpack(packed.data)
         self.packed = replace(packed, data=b"")
         """The job's id, code and origin, without the pickled data."""

@@ -16,6 +16,7 @@ from pydantic import BaseModel
 from streamweave_lab.config.aliases import fields_of
 from streamweave_lab.config.fields import Leaf, is_live
 from streamweave_lab.config.layers import where_from
+from streamweave_lab.config.masking import hide_in_values
 from streamweave_lab.config.messages import FieldProblem, short
 from streamweave_lab.config.model import Config, NoSettings, overridden_in, removed_settings
 from streamweave_lab.config.secrets import MASK, mask_secrets, same_value
@@ -141,7 +142,7 @@ def _masked_change(leaf: Leaf, before: Any, after: Any) -> Change:
     if leaf.secret:
         before = None if before is None else MASK
         after = None if after is None else MASK
-    return Change(leaf.name, mask_secrets(before), mask_secrets(after), leaf.live)
+    return Change(leaf.name, hide_in_values(mask_secrets(before)), hide_in_values(mask_secrets(after)), leaf.live)
 
 
 def _refusal(change: Change, removed: Mapping[str, str]) -> str:

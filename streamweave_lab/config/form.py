@@ -24,6 +24,7 @@ from pydantic.json_schema import GenerateJsonSchema
 
 from streamweave_lab.config.aliases import fields_of
 from streamweave_lab.config.fields import Leaf, is_live, leaves, section
+from streamweave_lab.config.masking import hide_in_values
 from streamweave_lab.config.messages import FieldProblem, field_of, short, unknown_key
 from streamweave_lab.config.model import Config, live_fields_of
 from streamweave_lab.config.secrets import MASK
@@ -85,7 +86,7 @@ class Form:
 def form_of(config: Config) -> Form:
     """Return the form of a configuration, without its tuning. A section that is None is one field of JSON."""
     declared = _declared_settings(type(config))
-    values = config.public()  # nested dicts, with `MASK` in the place of each secret
+    values = hide_in_values(config.public())  # nested dicts, with `MASK` in the place of each secret
     live = live_fields_of(config)  # without those that an environment variable overrides
     overridden = {leaf.name for leaf in leaves(type(config)) if leaf.live and leaf.name not in live}
     settings = []

@@ -1,7 +1,8 @@
 """Hide the values of secrets, which are fields of type SecretStr or SecretBytes, in everything that is shown.
 
 There are two ways. `mask_secrets` replaces them by type, in a configuration or a part of it. `Secrets` searches for
-their values in free text, such as an error of a library that quotes a password. Each run has one `Secrets`.
+their values in free text, such as an error of a library that quotes a password. Each run has one `Secrets`. It also
+masks keys from the environment and in addresses, which `masking.py` finds.
 
 A "plain model" is a pydantic model that is not a Config. It does not validate its defaults, so a field declared as
 SecretStr may hold a bare `str`, which must be hidden all the same.
@@ -15,10 +16,9 @@ from typing import Any
 from pydantic import BaseModel, SecretBytes, SecretStr
 
 from streamweave_lab.config.aliases import alternatives
+from streamweave_lab.config.masking import MASK as MASK
+from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.config.spellings import Spellings
-
-MASK = "**********"
-"""Shown instead of a secret."""
 
 SHORTEST = 4
 """The fewest characters of a secret that is masked in texts. Masking a shorter one in other words would reveal it."""
@@ -45,7 +45,7 @@ class Secrets:
 
     def __init__(self) -> None:
         self.any = False
-        """Whether there is anything to hide."""
+        """Whether any secret is declared. `hide` may find others all the same."""
         self._spellings: dict[str | bytes, Spellings] = {}
         """For each secret, the object that finds it in texts. The longest comes first, because it may contain another.
 
@@ -66,8 +66,13 @@ class Secrets:
     def hide(self, text: str) -> str:
         """Return `text` with the mask instead of each secret of at least four characters.
 
-        A secret is also found where it is quoted, escaped for a URL or HTML, or in base64.
+        A secret is also found where it is quoted, escaped for a URL or HTML, or in base64. Secrets that are not
+        declared are masked too; see `masking.py`.
         """
+        return hide_undeclared(self.hide_declared(text))
+
+    def hide_declared(self, text: str) -> str:
+        """Return `text` with only the secrets masked that `learn` was given."""
         for spellings in self._spellings.values():
             text = spellings.replace(text, MASK)
         return text

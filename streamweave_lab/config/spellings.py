@@ -16,6 +16,8 @@ from contextlib import suppress
 
 _ENTITIES = {"&": "amp", "<": "lt", ">": "gt", '"': "quot", "'": "apos"}
 _URL_SAFE = str.maketrans("+/", "-_")
+_TELLING = 6
+"""So many characters of a secret show that it begins here."""
 
 
 class Spellings:
@@ -31,9 +33,14 @@ class Spellings:
         self._forms = sorted(forms, key=lambda form: (-len(form), form))
         """The spellings to search for literally. The longest comes first, because one may be part of another."""
         self._escaped_pattern = re.compile("".join(map(_escape_pattern, text)))
+        self._cut_pattern = re.compile("".join(map(_escape_pattern, text[:_TELLING])) + r"""[^\s"'&…]*+(…?)""")
 
     def replace(self, text: str, mask: str) -> str:
-        """Return `text` with `mask` instead of each spelling."""
+        """Return `text` with `mask` instead of each spelling, and of the secret's beginning where "…" cuts it off."""
+        if "…" in text and len(self._text) > _TELLING:
+            text = self._cut_pattern.sub(lambda match: f"{mask}…" if match[1] else match[0], text)
+        if len(text) < len(self._text):  # no spelling is shorter, and most cells of a table are
+            return text
         for form in self._forms:
             text = text.replace(form, mask)
         if "%" in text or "+" in text or "&" in text:  # every escape has one of these

@@ -11,7 +11,7 @@ import re
 HARMLESS = "# not a secret"
 """With this comment, the user says that these rules are wrong about a line."""
 
-_NAME = r"""
+NAME = r"""
     (?: passw(?:or)?d | passphrase | pwd | secret | credentials? | authorization | cookie
       | (?<![a-z]) (?: pw | (?:db|pg|sql|ftp|smtp|mail|redis|mqtt|kafka|admin|user) [-_.]? pass )
       | (?<!page)(?<!next)(?<!page_)(?<!next_)(?<!pad_)(?<![be]os_)(?<!unk_) token
@@ -19,17 +19,19 @@ _NAME = r"""
     (?: [-_.]? (?:\d+|dev|test|staging|prod|live|old|new|value) )?
 """
 """The end of a secret's name. Another word behind it, as in `token_url`, makes it the name of something else."""
-_VALUE = r"""["']? (?! %[s(] | \$(?-i:[{(]|[A-Z_\d]+\b) | \.\.\. | \*\*\* | \{\w*\} | <[\w\ -]+> ) [^\s&;?"'…@=]"""
-"""The beginning of a value that is not empty, and not a placeholder such as {key}, $KEY or <key>."""
+PLACEHOLDER = r"%[s(] | \$(?-i:[{(]|[A-Z_\d]+\b) | \.\.\. | \*\*\* | \{\w*\} | <[\w\ -]+>"
+"""What stands for a value, such as {key}, $KEY or <key>."""
+_VALUE = rf"""["']? (?! {PLACEHOLDER} ) [^\s&;?"'…@=]"""
+"""The beginning of a value that is not empty, and not a placeholder."""
 _RANDOM = r"(?<![a-z\d]) (?=[a-z]*\d) (?=\d*[a-z]) [a-z\d]{20}"
 _SECRET_IN_TEXT = rf"""
       :// [^\s/?\#:\[]* : (?!\d+[/?\#,]) {_VALUE} [^\s@]* @         # redis://me:password@host
     | ^ \w+ : {_VALUE} \S* @tcp\(                                   # a DSN of MySQL
     | :// [\w-]* {_RANDOM} [\w-]* :? @                              # a key instead of a user
     | :// (?=\S*(?:hook|/bot\d)) \S* {_RANDOM}                      # the address of a webhook
-    | (?: {_NAME} = | password \ =\ | [?&] (?:key|pass|auth|appid|jwt|sig|[\w-]*signature) = ) {_VALUE}
+    | (?: {NAME} = | password \ =\ | [?&] (?:key|pass|auth|appid|jwt|sig|[\w-]*signature) = ) {_VALUE}
     | [?&] [\w-]+ (?<!id) = [\w%-]* {_RANDOM}                       # a key in a parameter of any name
-    | {_NAME} " : \s* (?=") {_VALUE}                                # JSON
+    | {NAME} " : \s* (?=") {_VALUE}                                # JSON
     | (?:authorization|api-key|-token) : \s* (?:\w+\ )?+ {_VALUE}   # a header
     | \b bearer \  (?=\S*\d) [\w.~+/-]{{8}}
     | -----BEGIN [A-Z\ ]+ PRIVATE\ KEY
@@ -38,7 +40,7 @@ _SECRET_IN_TEXT = rf"""
 
 def is_secret_name(name: str) -> bool:
     """Return whether a text of this name is a secret: `password` or `X-Api-Key`, but not `key` or `max_tokens`."""
-    return bool(re.search(f"{_NAME}$", name, re.IGNORECASE | re.VERBOSE))
+    return bool(re.search(f"{NAME}$", name, re.IGNORECASE | re.VERBOSE))
 
 
 def holds_secret(text: str) -> bool:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any, Generic, TypeVar
 
+from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.showing import LONGEST_ERROR, show, show_text
 
 T = TypeVar("T")
@@ -59,7 +60,7 @@ class Failure(Generic[T]):
     def __repr__(self) -> str:
         """Write all fields, also if the item or the error cannot be written or is very long."""
         item, error = show(self.item, LONGEST_ERROR), show(self.error, LONGEST_ERROR)
-        return f"Failure(node={self.node!r}, item={item}, error={error}, time={self.time!r})"
+        return hide_undeclared(f"Failure(node={self.node!r}, item={item}, error={error}, time={self.time!r})")
 
 
 def details_of(failure: Failure[Any], fields: Mapping[Any, Any]) -> dict[str, Any]:

@@ -22,6 +22,7 @@ from typing import Any
 from pydantic import BaseModel
 from starlette.responses import Response
 
+from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RunFailedError, StateError, StreamweaveError
 
 URN = "urn:streamweave:problem:"
@@ -57,10 +58,10 @@ class Problem(Exception):  # noqa: N818 - the word of RFC 9457
             "type": URN + self.kind,
             "title": HTTPStatus(self.status).phrase,
             "status": self.status,
-            "detail": self.detail,
+            "detail": hide_undeclared(self.detail),
         }
         if self.problems:
-            document["problems"] = list(self.problems)
+            document["problems"] = list(map(hide_undeclared, self.problems))
         return document | self.extra_members
 
 

@@ -69,7 +69,7 @@ def secret_lines(code: str, secrets: Secrets) -> list[int]:
     texts += [(node.end_lineno or 0, node.value) for node in constants if isinstance(node.value, str)]
     formatted = (node for node in ast.walk(ast.parse(code)) if isinstance(node, ast.JoinedStr))
     texts += [(node.end_lineno or 0, "".join(map(_spelt_out, node.values))) for node in formatted]
-    found |= {number for number, text in texts if holds_secret(text) or secrets.hide(text) != text}
+    found |= {number for number, text in texts if holds_secret(text) or secrets.hide_declared(text) != text}
     return sorted(number for number in found if HARMLESS not in lines[number - 1])
 
 
@@ -91,7 +91,7 @@ def is_secret_file(file: Path, secrets: Secrets) -> bool:
     keys = re.findall(r"^[ \t]*([\w.-]+) *[:=] *\S", text, re.MULTILINE)  # as in YAML, TOML and INI files
     columns = re.findall(r"(?i)passw(?:or)?d|api_?key", text.partition("\n")[0])
     names = (re.sub(r"(?i)(^|[-_.])key$|secrets|creds", "secret", file.stem), *keys, *columns)
-    return any(map(is_secret_name, names)) or holds_secret(text) or secrets.hide(text) != text
+    return any(map(is_secret_name, names)) or holds_secret(text) or secrets.hide_declared(text) != text
 
 
 def _spelt_out(part: ast.expr) -> str:

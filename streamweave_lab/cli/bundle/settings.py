@@ -69,7 +69,7 @@ def _values(config: Config) -> dict[str, Any]:
 def _line(name: str, value: Any, secrets: Secrets) -> str:
     """Return the line that sets a value; "" if it may have a secret, or has a None, which TOML lacks."""
     text = json.dumps(value, ensure_ascii=False)
-    if MASK in secrets.hide(text) or holds_secret(text) or (isinstance(value, str) and is_secret_name(name)):
+    if MASK in secrets.hide_declared(text) or holds_secret(text) or (isinstance(value, str) and is_secret_name(name)):
         return ""
     array = tomlkit.array()  # inside one, tables stay on one line
     try:

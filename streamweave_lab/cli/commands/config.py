@@ -29,6 +29,7 @@ from streamweave_lab.cli.options import (
 )
 from streamweave_lab.cli.output import put_json, put_table, say, settings, when
 from streamweave_lab.config.layers import place_of
+from streamweave_lab.config.masking import hide_in_values
 from streamweave_lab.errors import ConfigError
 
 if TYPE_CHECKING:
@@ -79,7 +80,7 @@ def show(
         document = {
             "schema_version": loaded.schema_version,
             "sha256": loaded.fingerprint(),
-            "values": loaded.public(),  # with secrets masked
+            "values": hide_in_values(loaded.public()),
             "sources": loaded.provenance(),  # where each value came from
             "live": sorted(set(live_fields_of(loaded))),
         }
@@ -272,7 +273,7 @@ def _saved_versions(path: Path) -> list[dict[str, Any]]:
 
     if not path.exists():
         raise ConfigError(str(path), ("there is no such file; name the one that was given to `run --history`",))
-    return [version.public() for version in Journal(path, graph=None).versions()]  # of whichever graph
+    return [hide_in_values(each.public()) for each in Journal(path, graph=None).versions()]  # of whichever graph
 
 
 def _summary(version: dict[str, Any]) -> str:

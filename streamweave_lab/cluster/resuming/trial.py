@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from streamweave_lab.cluster.moving import SavedRun
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.resuming.upgrade import redacted
+from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
@@ -30,6 +31,7 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement, placed
 from streamweave_lab.graph.source import Source
 from streamweave_lab.state.file_errors import is_outage
+from streamweave_lab.tracebacks.masked_cause import masked_cause
 
 
 def try_nodes(plan: SpreadPlan, state: SavedRun | None, config: Config | None, *, is_on_workers_machine: bool) -> None:
@@ -81,4 +83,5 @@ def _raising_only(graph: Graph, node: Node, *kinds: type[BaseException]) -> Iter
         if isinstance(error, StateError) and not isinstance(node, DestinationSink):
             # The message may quote an item, so the graph's `redact` is applied to it.
             raise redacted(error, graph) from error.__cause__
-        raise RunFailedError(graph.name, node.name, None, error, error_shown=graph.error_shown(error)) from error
+        cause = masked_cause(error, hide_undeclared)
+        raise RunFailedError(graph.name, node.name, None, error, error_shown=graph.error_shown(error)) from cause

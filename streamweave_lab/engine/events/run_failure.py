@@ -13,10 +13,10 @@ from streamweave_lab.engine.core.failures.error_kinds import kind_of_error
 from streamweave_lab.engine.core.interfaces import NO_ITEM
 from streamweave_lab.errors import RunFailedError, StreamweaveError
 from streamweave_lab.graph.batch import Failure
-from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.showing import show, show_text
 from streamweave_lab.state.outages import problem_code
+from streamweave_lab.tracebacks.masked_cause import masked_cause
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
@@ -37,13 +37,13 @@ def explain_failure(run: Execution, node: str, item: Any, error: BaseException, 
             error,
             has_error_port=node in graph.nodes and "error" in graph[node].outputs,
             why=why,
-            item_shown=_item_text(graph, node, item),
+            item_shown=_item_text(run, node, item),
             error_shown=run.error_shown(error),
         )
     except Exception as trouble:  # the run must fail even if the user's objects cannot be shown
         shown = f"{type(error).__name__}, which cannot be described: {type(trouble).__name__}"
         failure = RunFailedError(run.name, node, None, error, error_shown=shown)
-    failure.__cause__ = error
+    failure.__cause__ = masked_cause(error, run.secrets.hide)
     return failure
 
 
@@ -70,10 +70,10 @@ def add_failure_events(run: Execution, node: str, item: Any, error: BaseExceptio
     run.add_end_event("run.failed", f"failed in {node}", "error", code=code)
 
 
-def _item_text(graph: Graph, node: str, item: Any) -> str | None:
+def _item_text(run: Execution, node: str, item: Any) -> str | None:
     """Return the item as a message may show it; None if there is no item."""
     if item is NO_ITEM:
         return None
-    if graph.redact is show_item:  # nothing is redacted
-        return show(item, _MAX_ITEM_CHARACTERS)
-    return show_text(graph.shown(f"{node}.in", item))
+    if run.graph.redact is show_item:  # nothing is redacted
+        return run.secrets.hide(show(item, _MAX_ITEM_CHARACTERS))
+    return run.secrets.hide(show_text(run.graph.shown(f"{node}.in", item)))

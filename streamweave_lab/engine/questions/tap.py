@@ -69,11 +69,9 @@ class _Tap:
         if self._texts.redact is show_item:  # the default, which shows each item as text
             return self._texts.item(port, item)
         shown, secrets = redact_item(self._texts.redact, port, item), self._texts.secrets
-        if not secrets.any:  # the run has no secrets
-            return shown
         text = show_text(shown, _SEARCHED_CHARACTERS)
         masked_text = secrets.hide(text)
-        is_free_of_secrets = masked_text == text and len(text) < _SEARCHED_CHARACTERS
+        is_free_of_secrets = masked_text == text and (len(text) < _SEARCHED_CHARACTERS or not secrets.any)
         return shown if is_free_of_secrets else masked_text
 
     def note_filled(self, port: str) -> None:

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from math import inf
 
+from streamweave_lab.config.masking import hide_in_values
 from streamweave_lab.config.model import Config, has_file, live_fields_of
 from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -183,7 +184,7 @@ def config_status(config: Config | None, reloads: Reloads) -> ConfigStatus | Non
         schema_version=type(config).schema_version,
         epoch=reloads.epoch,
         sha256=config.fingerprint(),
-        values=config.public(),
+        values=hide_in_values(config.public()),
         sources=config.provenance(),
         live=live_fields_of(config),
         has_file=has_file(config),

@@ -8,6 +8,7 @@ from contextlib import closing, suppress
 from numbers import Integral
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.config.masking import MASK
 from streamweave_lab.engine.tracing.answers import ItemWay, ResultOrigin, SourceItem, origin_of, source_items_of, way_of
 from streamweave_lab.engine.tracing.finding import Finder
 from streamweave_lab.engine.tracing.steps import Recording, Step
@@ -157,7 +158,7 @@ class Trace:
 
     def _allowed(self, step: Step) -> Any:
         texts = self._recording.texts
-        if texts.secrets.any:
+        if texts.secrets.any or MASK in self._recording.shown(step):
             return self._recording.shown(step)
         return step.item if texts.redact is show_item else redact_item(texts.redact, step.place, step.item)
 

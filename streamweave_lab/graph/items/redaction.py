@@ -12,6 +12,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
+from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.errors import (
     CallTimeoutError,
     ConfigError,
@@ -57,7 +58,7 @@ def is_secret_name(name: str) -> bool:
 
 def show_item(_port: str, item: Any) -> str:
     """Return at most 200 characters of the item's `repr`, with brief times. Graphs use this unless given another."""
-    return show_briefly(item)
+    return hide_undeclared(show_briefly(item))
 
 
 def redact_item(redact: Redact, port: str, item: Any) -> Any:

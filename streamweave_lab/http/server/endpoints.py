@@ -32,6 +32,7 @@ from starlette.responses import HTMLResponse, Response, StreamingResponse
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.form import Form, form_of
+from streamweave_lab.config.masking import hide_in_values
 from streamweave_lab.engine.questions.base import adapter
 from streamweave_lab.engine.verbs.requests import Body
 from streamweave_lab.engine.verbs.table import VerbRow
@@ -327,7 +328,7 @@ async def form(api: Api, _: Request) -> Response:
 async def history(api: Api, _: Request) -> Response:
     """GET /config/history."""
     versions = getattr(api.run, "history", ())
-    return _json_response({"versions": [version.public() for version in versions]})
+    return _json_response({"versions": [hide_in_values(version.public()) for version in versions]})
 
 
 async def topology(api: Api, _: Request) -> Response:

@@ -128,8 +128,6 @@ def _encode_list(values: list[Any], origin: Origin) -> str:
 
 
 def _has_secret(values: list[Any], origin: Origin) -> bool:
-    if not origin.secrets.any:
-        return False
     text = " ".join(map(str, values))
     return origin.secrets.hide(text) != text
 
