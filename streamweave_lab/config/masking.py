@@ -25,7 +25,7 @@ _IN_VALUE = r"""[^\s"'`<>\\\x1b…]"""
 """A character of a value. Quotes, escapes and the colours of a terminal end it."""
 _IN_CONTEXT = rf"""
     (?= [:?&;%\ ] )                                                                # only for speed
-    ( :// [^\s/?\#:\["']{{0,200}}+ : (?! \d+ [/?\#,…] ) (?= {_IN_VALUE}{{1,256}} [@…] ) (?P<login>)
+    ( :// [^\s/?\#:\["']*+ : (?! \d++ [/?\#,…] ) (?P<login>)
     | (?: [?&;] | %3F | %26 ) (?: key | pass | auth | appid | jwt | sig | [\w.-]{{0,40}}? (?: {NAME} | signature ) )
       (?: = | %3D )
     | (?<=\w) \ password=                                                          # a DSN of PostgreSQL
@@ -33,9 +33,10 @@ _IN_CONTEXT = rf"""
         | (?<=-token["']) ) : \ ? (?: \\?["'] )? (?: (?:bearer|basic|token) \  )? (?= [\w.~+/=-]{{16}} )  # a header
     )
     (?! {PLACEHOLDER} | \{{ )
-    ( (?(login) {_IN_VALUE}{{1,256}} (?=[@…]) | (?: (?![&\#]) {_IN_VALUE} )+ (?<![,.;:)\]}}]) ) )
+    ( (?(login) (?: (?! :// | @ ) {_IN_VALUE} )++ (?: @ [^\s"'@/?]*+ (?=@) )*+ (?=[@…])  # a password may have an @
+      | (?: (?![&\#]) {_IN_VALUE} )+ (?<![,.;:)\]}}]) ) )
 """
-"""Group 1 is what announces a secret, and group 3 the secret. Each search ahead has a bound, so the time is linear."""
+"""Group 1 announces a secret, and group 3 is the secret. No search passes the next one's start, so time is linear."""
 
 _TELLING_NAME = r"(?i)(^|_)(keys?|pass|pat|auth|token|secret|password|webhook)(_|$)"
 _NAME_OF_OTHER_THING = r"(?i)^(old)?pwd$|(?<!webhook)_(file|path|dir|sock|id|name|url|uri|host|endpoint)$"
@@ -73,6 +74,11 @@ def hide_in_values(value: Any) -> Any:
     return hide_undeclared(value) if isinstance(value, str) else value
 
 
+def is_secret_variable(name: str, value: str) -> bool:
+    """Return whether a variable is a secret or contains one, even one that is too short to be masked."""
+    return any(_secrets_of(name, value))
+
+
 def environment_secrets_in(data: bytes) -> tuple[str, ...]:
     """Return the secrets of the environment that `data` contains. A process that gets it should `remember` them."""
     _look_at_environment()
@@ -99,7 +105,9 @@ def _look_at_environment() -> None:
 
 def _secrets_of(name: str, value: str) -> Iterator[str]:
     """Yield the secrets in a variable. A name such as MAPS_KEY counts only if the value looks random."""
-    yield from (match[3] for match in _in_context().finditer(value) if re.search(_RANDOM, match[3]) or match[2] == "")
+    yield from (
+        match[3] for match in _in_context().finditer(value) if re.search(_RANDOM, match[3]) or "://" in match[1]
+    )
     if re.search(_NAME_OF_OTHER_THING, name):
         return
     is_secret = is_secret_name(name) or (re.search(_TELLING_NAME, name) and re.search(_RANDOM, value))

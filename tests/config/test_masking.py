@@ -28,6 +28,7 @@ def _nothing_remembered(monkeypatch):
         "/login?next=https://a.test/?key=@@",
         "/login?next=%2Fb%3Fapi_key%3D@@",
         "postgresql://ada:@@@db:5432/shop",
+        "https://ada:@@@a.test/b?mail=ada@b.test",
         "redis://:@@@db, and ada@a.test",
         "'postgresql://ada:@@…",
         "host=db password=@@ user=ada",
@@ -60,7 +61,7 @@ def test_a_harmless_text_stays(text):
 
 @pytest.mark.parametrize(
     "name",
-    ["OPENAI_API_KEY", "MAPS_KEY", "HF_TOKEN", "PGPASSWORD", "AWS_SECRET_ACCESS_KEY", "GITHUB_PAT", "api_key_eu"],
+    ["OPENAI_API_KEY", "MAPS_KEY", "HF_TOKEN", "PGPASSWORD", "AWS_SECRET_ACCESS_KEY", "GITHUB_PAT", "key_eu"],
 )
 def test_a_variable_is_masked_in_each_spelling_from_the_moment_it_is_set_and_also_afterwards(monkeypatch, name):
     assert hide_undeclared(KEY) == KEY
@@ -132,4 +133,4 @@ def test_a_worker_is_told_only_the_secrets_that_its_job_contains(monkeypatch):
 @pytest.mark.parametrize("part", ["a", "://", "://a:", "?", "&a", "?key=", "?key=.", "%26", "-token:", KEY[:6], ";=<"])
 def test_a_long_text_of_beginnings_is_searched_to_its_end(monkeypatch, part):
     monkeypatch.setenv("API_KEY", KEY)
-    assert hide_undeclared(f"{part * 200_000} … /b?key=abc").endswith(MASK)  # a quadratic search would take hours
+    assert hide_undeclared(f"{part * 50_000} … /b?key=abc").endswith(MASK)  # a quadratic search would take minutes

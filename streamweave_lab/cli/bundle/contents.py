@@ -142,5 +142,6 @@ def _outside(uses: Uses, manifest: Manifest, outputs: Collection[Path]) -> Itera
     for name, is_required in uses.variables.items():
         remedy = "set it for `deploy` and the service" if is_required else "it is not set here, so its default counts"
         yield f"the code reads the variable {name}, whose value is not in the bundle; {remedy}"
+    yield from uses.hints
     for name in manifest.secrets:
         yield f"the secret {name} is not in the bundle; install.sh asks for it, and `run` reads {variable_of(name)}"

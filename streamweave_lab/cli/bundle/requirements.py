@@ -6,6 +6,7 @@ library that the user calls, an optional requirement counts if it was imported, 
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Collection
 from importlib.metadata import Distribution, distributions, packages_distributions
@@ -19,6 +20,9 @@ from streamweave_lab.installation import PACKAGE, PACKAGE_FOLDER, install_comman
 
 _LINUX = {"os_name": "posix", "sys_platform": "linux", "platform_system": "Linux"}
 _OWN = canonicalize_name(PACKAGE)
+_OF_PYTORCH = ("torch", "torchaudio", "torchvision")
+_PYTORCH_BUILD = re.compile(r"[\d.]+\+(cpu|xpu|cu\d+|rocm[\d.]+)")
+"""A release for which PyTorch has an index, named after the part behind the "+"."""
 
 
 def requirement_files(imports: Collection[str], extras: Collection[str], warnings: list[str]) -> dict[str, bytes]:
@@ -53,8 +57,27 @@ def requirement_files(imports: Collection[str], extras: Collection[str], warning
             files[f"wheels/{file}"] = content
             lines.append(f"./wheels/{file}{own if name == _OWN else ''}\n")
         else:
-            lines.append(f"{name}=={package.version.partition('+')[0]}\n")  # a public index has no local versions
-    return files | {"requirements.txt": "".join(sorted(lines)).encode()}
+            lines += _pinned(name, package.version, warnings)
+    return files | {"requirements.txt": "".join(sorted({*lines})).encode()}
+
+
+def _pinned(name: str, version: str, warnings: list[str]) -> list[str]:
+    """Return the lines that pin a package. PyPI has no local versions, such as 2.5.1+cpu, so these add a warning."""
+    public, _, build = version.partition("+")
+    if name in _OF_PYTORCH and _PYTORCH_BUILD.fullmatch(version):  # PyPI's build may need gigabytes of other packages
+        index = f"https://download.pytorch.org/whl/{build}"
+        warnings.append(
+            f"{name} {version} is not on PyPI, so requirements.txt adds the index {index}; "
+            f"if the service's machine cannot reach that, name a mirror there"
+        )
+        return [f"--extra-index-url {index}\n", f"{name}=={version}\n"]
+    if build:
+        warnings.append(
+            f"{name} {version} is not on PyPI, so the service gets {public}, which may be another build; to keep "
+            f"yours, install it from its wheel file and bundle again, or write its version and index into "
+            f"requirements.txt"
+        )
+    return [f"{name}=={public}\n"]
 
 
 def _required_by(package: Distribution, extras: Collection[str], loaded: Collection[str]) -> list[Requirement]:

@@ -22,8 +22,8 @@ from streamweave_lab.cli.errors import LoadError
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.user_code.gather import SentModule, imports_of_file, read_user_modules
 from streamweave_lab.config.fields import values_of
+from streamweave_lab.config.masking import is_secret_variable
 from streamweave_lab.config.model import Config
-from streamweave_lab.config.undeclared_secrets import is_secret_name
 from streamweave_lab.connector_base.server import Served
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
@@ -65,6 +65,8 @@ class Uses:
     modules: dict[str, SentModule] = field(default_factory=dict)
     """The user's modules, which no installer has written."""
     extras: set[str] = field(default_factory=set)
+    hints: list[str] = field(default_factory=list)
+    """A sentence for each secret variable that the graph may need, though nothing was seen to read it."""
 
     def add_graph(self, graph: Graph, config: Config | None, code: str) -> None:
         """Add what a graph and its settings name. `code` is the text of the module or notebook that has made it."""
@@ -75,9 +77,11 @@ class Uses:
             if module.text and module.file:
                 imported.update(imports_of_file(module.text, name if module.folders else name.rpartition(".")[0]))
                 self._add_code(module.text, Path(module.file))
+        loaded = self.imports | imported
         self.imports = {name.partition(".")[0] for name in imported} - self.modules.keys() - sys.stdlib_module_names
         if "postgres" in self.extras:  # its client library reads these in C
             self.variables |= dict.fromkeys(filter(_OF_POSTGRES.fullmatch, os.environ), True)
+        self._add_hints(code, loaded)
         self.settings += values_of(config).items() if config else ()
         for node in graph:
             places = facts_of(node).inputs()
@@ -98,6 +102,21 @@ class Uses:
         """Note that the user's code reads a variable."""
         if name not in _OF_EACH_MACHINE and name not in self.own_variables:
             self.variables[name] = is_required or self.variables.get(name, False)
+
+    def _add_hints(self, code: str, modules: set[str]) -> None:
+        """Name the secret variables that the code or its libraries mention. A client may read its key at each call."""
+        seen = {*self.variables, *self.own_variables, *_OF_EACH_MACHINE}
+        secret = (name for name, value in os.environ.items() if is_secret_variable(name, value))
+        names = [name for name in secret if name not in seen and not name.startswith("STREAMWEAVE_")]
+        files = (str(getattr(sys.modules.get(name), "__file__", "")) for name in modules if names)
+        texts = [code.upper().encode(), *((each.text or b"").upper() for each in self.modules.values())]
+        texts += (Path(file).read_bytes() for file in files if _is_source_of_library(file))
+        self.hints += [
+            f"the code or a library mentions the variable {name}, but has not read it yet; if the graph needs it, "
+            f'write os.environ["{name}"] in the code, so that install.sh asks for it'
+            for name in sorted(names)
+            if any(os.fsencode(name) in text for text in texts)
+        ]
 
     def _add_setting(self, name: str, value: Any) -> None:
         if isinstance(value, Mapping):
@@ -120,20 +139,28 @@ class Uses:
                 if not _names_a_file(node.value):
                     self.folders.add(Path(node.value.rpartition("/")[0] or node.value))
             elif isinstance(node, ast.Call | ast.Subscript) and (found := _VARIABLE.match(ast.unparse(node))):
-                self.add_variable(found[1], is_required=found[1] in os.environ or "[" in found[0])
+                is_read = isinstance(node, ast.Call) or isinstance(node.ctx, ast.Load)
+                if is_read:
+                    self.add_variable(found[1], is_required=found[1] in os.environ or "[" in found[0])
 
 
 @contextmanager
 def watching(uses: Uses) -> Iterator[None]:
     """Observe the user's code that runs inside this block, and add to `uses`."""
     plain: Any = type(os.environ)
+    copiers: set[object] = set()
 
     class Watched(plain):  # type: ignore[misc]  # the base class has no public name
+        def keys(self) -> Any:
+            copiers.add(_instruction_of_caller())  # dict(os.environ) then gets each variable, but uses none
+            return super().keys()
+
         def __getitem__(self, name: str) -> Any:
             is_set = name in list(self)  # `name in self` would call this method
-            owner = _owner_of_caller()
-            if owner is Owner.USER or (owner is Owner.THIRD_PARTY and is_set and is_secret_name(name)):
-                uses.add_variable(name, is_required=is_set and owner is Owner.USER)
+            owner = None if _instruction_of_caller() in copiers else _owner_of_caller()
+            is_secret = is_set and is_secret_variable(name, super().__getitem__(name))
+            if owner is Owner.USER or (owner is Owner.THIRD_PARTY and is_secret):
+                uses.add_variable(name, is_required=is_set)
             return super().__getitem__(name)
 
         def __setitem__(self, name: str, value: str) -> None:
@@ -185,6 +212,16 @@ def _users_line() -> str:
         if owner_of(file) is Owner.USER:
             return f"{Path(file).name}, line {line}"
     return ""
+
+
+def _instruction_of_caller() -> object:
+    """Return what identifies the place that has called a method of `os.environ`."""
+    frame = sys._getframe(2)
+    return frame.f_code, frame.f_lasti
+
+
+def _is_source_of_library(file: str) -> bool:
+    return file.endswith(".py") and owner_of(file) is Owner.THIRD_PARTY and Path(file).is_file()
 
 
 def _owner_of_caller() -> Owner:

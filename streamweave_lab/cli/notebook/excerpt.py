@@ -14,6 +14,7 @@ import ast
 import linecache
 import sys
 from collections.abc import Collection, Iterable
+from copy import deepcopy
 from itertools import takewhile
 from pathlib import Path
 from types import ModuleType
@@ -103,7 +104,7 @@ class Excerpt:
                 raise LoadError(f"{self.path} does not define {name!r}; {suggest(name, [*graphs, *sorted(assigned)])}")
             return name
         variable = "graph_" if "graph" in assigned else "graph"
-        text = ast.unparse(statement.tree).replace(ast.unparse(made), variable, 1)
+        text = ast.unparse(deepcopy(statement.tree, {id(made): ast.Name(variable)}))  # the memo replaces that node
         rest = Statement(statement.cell, ast.increment_lineno(ast.parse(text).body[0], made.lineno - 1), text)
         index = self.statements.index(statement)
         self.statements[index : index + 1] = [_assignment(statement, variable, made), rest]

@@ -9,7 +9,7 @@ import ast
 import builtins
 import re
 from collections.abc import Iterator
-from itertools import groupby
+from itertools import accumulate, groupby
 from textwrap import indent
 
 from streamweave_lab.cli.bundle.secrets import masked
@@ -19,15 +19,20 @@ from streamweave_lab.cli.notebook.statements import Statement
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.showing import cut_to, how_many
 
-_IS_MAIN = re.compile(r"""^if __name__ == ["']__main__["']:""", re.MULTILINE)
-"""This is true in a notebook, and would be false in a module."""
+_IN_A_NOTEBOOK = {
+    "__name__ == '__main__'": b"True",
+    "'__main__' == __name__": b"True",
+    "__name__ != '__main__'": b"False",
+    "'__main__' != __name__": b"False",
+}
+"""The values of the comparisons that would have the opposite one in a module."""
 
 
 def module_text(excerpt: Excerpt, secrets: Secrets) -> str:
     """Return the kept statements as they were written, and those that are left out as comments."""
     parts = [f'"""The graph of {excerpt.path.name!r}, as `streamweave-lab bundle` has written it."""']
     parts += [each.text for each in excerpt.kept if each.is_future_import]
-    texts = {each: _IS_MAIN.sub("if True:", each.text) for each in excerpt.kept if not each.is_future_import}
+    texts = {each: _as_in_a_notebook(each.text) for each in excerpt.kept if not each.is_future_import}
     texts |= {
         each: indent(masked(secrets.hide(each.text), is_python=not each.is_magic), "# left out: ")
         for each in excerpt.left_out
@@ -35,6 +40,21 @@ def module_text(excerpt: Excerpt, secrets: Secrets) -> str:
     for cell, statements in groupby(filter(texts.__contains__, excerpt.statements), key=lambda each: each.cell):
         parts.append(f"# %% {cell}\n" + "\n".join(texts[each] for each in statements).strip())
     return "\n\n".join(parts) + "\n"
+
+
+def _as_in_a_notebook(code: str) -> str:
+    """Return code with its value instead of each test whether it is the main program. All else stays as written."""
+    data = code.encode()  # the columns of a syntax tree count bytes
+    starts = [0, 0, *accumulate(map(len, data.splitlines(keepends=True)))]  # by line number
+    tests = [node for node in ast.walk(ast.parse(code)) if isinstance(node, ast.Compare)]
+    for test in sorted(tests, key=lambda node: (node.lineno, node.col_offset), reverse=True):
+        if value := _IN_A_NOTEBOOK.get(ast.unparse(test)):
+            begin, end = (
+                starts[test.lineno] + test.col_offset,
+                starts[test.end_lineno or 0] + (test.end_col_offset or 0),
+            )
+            data = data[:begin] + value + data[end:]
+    return data.decode()
 
 
 def warnings_about(excerpt: Excerpt) -> Iterator[str]:

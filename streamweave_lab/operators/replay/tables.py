@@ -22,6 +22,7 @@ from os import PathLike
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
+from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.items.dict_rows import dict_builder
 from streamweave_lab.graph.on_columns import NeedsRows
@@ -262,7 +263,8 @@ def table_in(owner: object, items: Any, time: object) -> ReplayedTable | None:
     if isinstance(items, str | PathLike) and isinstance(time, str):
         raise GraphError(f"{owner} replays items, and reads no file; {_FOR_FILES}")
     if isinstance(items, str) and _FILE_NAME.search(items):  # an error would stop programs that mean the characters
-        warnings.warn(f"{owner} replays the characters of {show(items, 80)}; {_FOR_FILES}", stacklevel=3)
+        shown = hide_undeclared(show(items, 80))  # it is often an address
+        warnings.warn(f"{owner} replays the characters of {shown}; {_FOR_FILES}", stacklevel=3)
     if isinstance(time, str):
         items = _with_index_as_time(items, time)
     if _is_instance(items, "polars", "DataFrame"):

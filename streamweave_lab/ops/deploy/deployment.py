@@ -96,6 +96,11 @@ class Deployment:
         ]
 
     @property
+    def variable_names(self) -> str:
+        """The variables that the user's code reads, for a note."""
+        return ", ".join(name if is_required else f"{name} (optional)" for name, is_required in self.variables.items())
+
+    @property
     def log_variable(self) -> dict[str, str]:
         """The variable that turns the log on. Empty if it would override the configuration's log section."""
         return {} if self.has_log_section else {VARIABLE: "info"}

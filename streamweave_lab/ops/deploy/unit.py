@@ -42,6 +42,8 @@ _FIRST_WITH_RESTART_STEPS = 254
 """The first that can wait longer before each restart."""
 
 _CONFIG_FOLDER = "/etc/streamweave"
+_HOMES = (("/", "home"), ("/", "root"))
+"""The first parts of the paths that ProtectHome= covers."""
 
 _RELOAD = (
     f"rm -f ${RELOAD_ANSWER}; kill -HUP $MAINPID; "
@@ -151,7 +153,7 @@ class Systemd:
 
     @property
     def state(self) -> Path:
-        """The only folder in which the service can keep files."""
+        """The folder in which the service keeps its state and results."""
         return Path("/var/lib/streamweave", self.deployment.name)
 
     def full_path(self, path: Path) -> Path:
@@ -179,10 +181,9 @@ class Systemd:
     def view(self) -> list[str]:
         """The settings that hide home folders, but for the program and the inputs. Specifiers are not escaped."""
         homes = "tmpfs" if self.mounts else "yes"
-        if any(path.parts[:2] in (("/", "home"), ("/", "root")) for path in self.needed_files):
+        if any(path.parts[:2] in _HOMES for path in self.needed_files):
             homes = "read-only"
-        escaped = (re.sub(r"""([\\"' :])""", r"\\\1", str(mount)) for mount in self.mounts)
-        return [f"ProtectHome={homes}", *(f"BindReadOnlyPaths=-{mount}" for mount in escaped)]
+        return [f"ProtectHome={homes}", *(f"BindReadOnlyPaths=-{_mount_path(mount)}" for mount in self.mounts)]
 
     def notes(self) -> Iterator[str]:
         """Yield a sentence with the remedy for everything that the service needs of its machine."""
@@ -193,8 +194,8 @@ class Systemd:
             if path in self.mounts and path.suffix:
                 yield f"if {path} is replaced or rotated, the service needs a restart; move it into a folder of its own"
         yield from (f"put the secret {name} into {etc}/{name}" for name in self.deployment.secrets)
-        if variables := self.deployment.variables:
-            yield f"the code reads {', '.join(variables)}; put a line NAME=value for each into {etc}/environment"
+        if variables := self.deployment.variable_names:
+            yield f"the code reads {variables}; put a line NAME=value for each into {etc}/environment"
 
 
 def units(options: Systemd) -> dict[str, str]:
@@ -229,6 +230,7 @@ def unit(options: Systemd) -> str:
             *_timeout_lines(options),
             *_restart_lines(options),
             *_environment_lines(options),
+            *_home_lines(options),
         ],
         ["# The run can only read its files, keep its state, and use the network.", *_hardening_lines(options)],
         ["[Install]", "WantedBy=multi-user.target"],
@@ -310,12 +312,33 @@ def _environment_lines(options: Systemd) -> list[str]:
     deployment = options.deployment
     lines = [f"EnvironmentFile=-{_CONFIG_FOLDER}/{deployment.name}/environment", "Environment=PYTHONUNBUFFERED=1"]
     lines += [f"Environment={variable(name, value)}" for name, value in deployment.log_variable.items()]
-    if any(Path.home() in path.parents for path in options.inputs):  # the code may find it by ~ or Path.home()
-        lines.append(f"Environment={variable('HOME', str(Path.home()))}")
     if folder := options.working_directory:
         lines.append(f"WorkingDirectory={escape_specifiers(folder)}")
         lines.append(f"Environment={variable('PYTHONPATH', folder)}")
     return lines
+
+
+def _home_lines(options: Systemd) -> list[str]:
+    """Return the settings for a home folder in which libraries can keep a cache, such as a downloaded model."""
+    name = f"streamweave/{options.deployment.name}"
+    own, users = f"/var/cache/{name}", Path.home()
+    lines = [f"CacheDirectory={name}", "CacheDirectoryMode=0700"]
+    if not any(users in path.parents for path in options.inputs):
+        return [*lines, f"Environment={variable('HOME', own)}"]
+    # The code may find its input by ~ or Path.home(), so the home folder must be the user's, which is read-only.
+    lines.append(f"Environment={variable('HOME', str(users))}")
+    lines.append(f"Environment={variable('XDG_CACHE_HOME', own)}")
+    is_cache_empty = "ProtectHome=tmpfs" in options.view and not any(
+        mount.is_relative_to(users / ".cache") for mount in options.mounts
+    )
+    if is_cache_empty and users.parts[:2] in _HOMES:  # only there can systemd make the folder to mount on
+        lines.append(escape_specifiers(f"BindPaths={own}:{_mount_path(users / '.cache')}"))
+    return lines
+
+
+def _mount_path(path: Path) -> str:
+    """Return a path as BindPaths= and BindReadOnlyPaths= need it."""
+    return re.sub(r"""([\\"' :])""", r"\\\1", str(path))
 
 
 def _hardening_lines(options: Systemd) -> list[str]:

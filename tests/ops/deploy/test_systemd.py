@@ -254,7 +254,15 @@ def test_an_input_in_a_hidden_folder_is_mounted_and_named(asked, path, mount):
 
 def test_code_that_finds_its_input_by_the_home_folder_gets_the_same_one(asked, monkeypatch):
     monkeypatch.setenv("HOME", "/home/ada")
-    assert "HOME=/home/ada" in service(unit(reading(asked, "~/data/*.log")))["Environment"]
+    found = service(unit(reading(asked, "~/data/*.log")))
+    assert {"HOME=/home/ada", "XDG_CACHE_HOME=/var/cache/streamweave/plant"} <= {*found["Environment"]}
+    assert found["BindPaths"] == ["/var/cache/streamweave/plant:/home/ada/.cache"]
+    assert "BindPaths" not in service(unit(reading(asked, "~/.cache/data/*.log")))  # it would hide the input
+
+
+def test_the_home_folder_is_one_that_systemd_makes_writable(asked):
+    found = service(unit(asked))
+    assert f"HOME=/var/cache/{found['CacheDirectory'][0]}" in found["Environment"]
 
 
 @pytest.mark.parametrize("path", ["app.log", "/tmp/*.log", "/home/ada", "/home/*/app.log", "/home/ada/a\nb"])

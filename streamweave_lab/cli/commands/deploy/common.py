@@ -167,7 +167,7 @@ def load_deployment(target: str, options: Mapping[str, Any], *, pre_stop: int) -
         on_term=chosen_on_term() or ("suspend" if bundle else None),
         logins=(*remaining.pop("logins"), *manifest.secrets),  # the option --secret
     )
-    advise(*(f"warning: {warning}" for warning in endless_collects(graph)))
+    advise(*(f"warning: {warning}" for warning in (*endless_collects(graph), *uses.hints)))
     required = [name for name, is_required in manifest.variables.items() if is_required]
     variables = manifest.variables | uses.variables | dict.fromkeys(required, True)
     return replace(

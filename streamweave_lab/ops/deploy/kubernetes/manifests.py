@@ -103,7 +103,7 @@ class Kubernetes(PodOptions):
             yield " ".join(_SERVER_SIDE_COMMENT)
         deployment = self.deployment
         if deployment.variables:
-            yield f"variables come from secret/{deployment.name}-variables: {', '.join(deployment.variables)}"
+            yield f"variables come from secret/{deployment.name}-variables: {deployment.variable_names}"
         volumes = [*self.mounts] if self.cluster else [*self.mounts, STATE_FOLDER]
         for path, reader in deployment.inputs.items():
             if not any(map(path.is_relative_to, volumes)):

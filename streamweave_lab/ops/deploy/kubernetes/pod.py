@@ -22,6 +22,8 @@ _USER = 10001
 """A user that common images do not have. The volume belongs to the group with this number."""
 
 STATE_FOLDER = "/var/lib/streamweave"
+HOME = "/home/streamweave"
+"""Where libraries keep caches, such as a downloaded model. The Dockerfile of a bundle has the same."""
 CONTAINER = "run"
 HOST = "0.0.0.0"  # noqa: S104 - the kubelet calls the pod's address; requests that control the run need the token
 
@@ -134,7 +136,7 @@ def pod(options: PodOptions, grace: int, main_container: dict[str, Any], folders
             "seccompProfile": {"type": "RuntimeDefault"},
         },
         "containers": [main_container],
-        "volumes": [{"name": each.name, **each.volume} for each in [*folders, _TMP] if each.volume is not None],
+        "volumes": [{"name": each.name, **each.volume} for each in [*folders, _TMP, _HOME] if each.volume is not None],
     }
 
 
@@ -146,13 +148,13 @@ def container(
     environment: list[dict[str, Any]],
     folders: list[Folder],
 ) -> dict[str, Any]:
-    """Return a container with few permissions. It can write only to /tmp and the writable folders."""
+    """Return a container with few permissions. It can write only to /tmp, its home and the writable folders."""
     return {
         "name": name,
         "image": options.image,
         "command": command,
         "args": arguments,
-        "env": environment,
+        "env": [*environment, {"name": "HOME", "value": HOME}],
         # All of its keys become variables, also those that only a library reads.
         "envFrom": [{"secretRef": {"name": f"{options.deployment.name}-variables", "optional": True}}],
         "resources": _resources(options),
@@ -161,7 +163,7 @@ def container(
             "readOnlyRootFilesystem": True,
             "capabilities": {"drop": ["ALL"]},
         },
-        "volumeMounts": [_volume_mount(folder) for folder in [*folders, _TMP]],
+        "volumeMounts": [_volume_mount(folder) for folder in _with_scratch(folders)],
     }
 
 
@@ -225,6 +227,13 @@ def _environment(options: PodOptions) -> list[dict[str, Any]]:
 
 
 _TMP = Folder("tmp", "/tmp", {"emptyDir": {"sizeLimit": "256Mi"}}, writable=True)  # noqa: S108 - private to the pod
+_HOME = Folder("home", HOME, {"emptyDir": {}}, writable=True)  # with a limit, a large model would evict the pod
+
+
+def _with_scratch(folders: list[Folder]) -> list[Folder]:
+    """Add the folders that last as long as the pod. The user may have mounted a lasting home."""
+    has_home = any(folder.path == HOME for folder in folders)
+    return [*folders, _TMP] if has_home else [*folders, _TMP, _HOME]
 
 
 def _config_folders(options: PodOptions) -> list[Folder]:

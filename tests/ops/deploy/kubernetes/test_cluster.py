@@ -55,6 +55,19 @@ def test_every_manifest_is_valid(tmp_path, version, cluster):
         assert kubernetes_validate.validate(manifest, version, strict=True) == version, name
 
 
+@pytest.mark.parametrize("mounts", [{}, {"/home/streamweave": "pvc/models"}])
+def test_every_container_can_write_in_its_home(tmp_path, mounts):
+    files = manifests(Kubernetes(deployed(tmp_path), IMAGE, cluster=Cluster(), mounts=mounts))
+    pods = [pod_of(yaml.safe_load(text)) for text in files.values() if "containers:" in text]
+    assert len(pods) == 3
+    for pod in pods:
+        for container in (*pod["containers"], *pod.get("initContainers", ())):
+            [home] = [each["value"] for each in container["env"] if each["name"] == "HOME"]
+            [mount] = [each for each in container["volumeMounts"] if each["mountPath"] == home]
+            assert not mount.get("readOnly")
+            assert mount["name"] in [each["name"] for each in pod["volumes"]]
+
+
 def test_a_standby_changes_only_what_kubernetes_lets_change(tmp_path):
     one, two = written(tmp_path), written(tmp_path, Cluster(standby=True))
     before, after = one.pop("statefulset")["spec"], two.pop("statefulset")["spec"]

@@ -107,6 +107,7 @@ def test_the_configuration_is_mounted_as_a_folder_and_passed_to_the_run(written)
 def test_token_and_secrets_are_mounted_as_files(written):
     environment = {each["name"]: each["value"] for each in container_of(written)["env"]}
     assert environment == {
+        "HOME": "/home/streamweave",
         "STREAMWEAVE_TOKEN_FILE": "/etc/streamweave/token/token",
         "STREAMWEAVE_LOG": "info",
         "STREAMWEAVE_SINK__PASSWORD_FILE": "/etc/streamweave/secrets/sink.password",
@@ -130,7 +131,7 @@ def test_the_container_has_few_permissions(written):
     assert pod["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}
     assert pod["automountServiceAccountToken"] is False
     writable = {each["mountPath"] for each in container_of(written)["volumeMounts"] if not each.get("readOnly")}
-    assert writable == {"/tmp", "/var/lib/streamweave"}
+    assert writable == {"/tmp", "/var/lib/streamweave", "/home/streamweave"}
 
 
 def test_checkpoints_are_on_a_volume_that_outlives_the_pod(written):
