@@ -48,11 +48,13 @@ class Counts:
         # No count is left. Another writer's `begin` may have moved ours to its temporary folder, and died.
         return any(self.folder.glob(f"bin-*/{writer}.*.lines"))
 
-    def begin(self, writer: str, mode: str, old_files: Callable[[], list[Path]], *, create: bool = False) -> None:
+    def begin(
+        self, writer: str, mode: str, old_files: Callable[[], list[Path]], create: Callable[[], None] | None = None
+    ) -> None:
         """Make `writer` the only one, with the count 0, unless another worker has done so for it already.
 
         `mode` says what happens to the output of earlier runs, which `old_files` lists: "append" keeps it, "replace"
-        deletes it, and "new" raises FileExistsError unless it is empty. With `create`, the output file is created.
+        deletes it, and "new" raises FileExistsError unless it is empty. `create` then makes the new output file.
 
         Files are deleted by moving them to a temporary folder, a *bin*. All bins are removed before the first line is
         written. So a worker that hangs here and wakes up later has no bin left, and cannot remove new lines.
@@ -71,7 +73,7 @@ class Counts:
                 with suppress(FileNotFoundError):
                     patiently(file.rename, bin_folder / file.name)  # retries on Windows while the file is open
             if create:
-                self._path.touch()
+                create()
             sync_folder(self._path.parent)
             self.raise_to(writer, 0)
         self._remove_bins()

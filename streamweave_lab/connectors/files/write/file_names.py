@@ -6,14 +6,16 @@ For the path `rows.jsonl` these are:
     rows.shard-3.jsonl              the file of shard 3; a shard is one copy of the graph in a cluster
     rows-000002.jsonl               a numbered file, if the sink has a limit of size, rows or age
     rows-1a2b3c4d-line-500.jsonl    a spare file, for lines whose own file another program has changed
+    rows-000002-1a2b3c4d.csv        a spare file, for a finished file whose name somebody else has taken
 
-A shard's numbered and spare files have both parts, as in `rows.shard-3-000002.jsonl`.
+A shard's numbered and spare files have both parts, as in `rows.shard-3-000002.jsonl`. A name does not prove that a sink
+has written the file; `own_files.py` decides that.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from pathlib import Path
 
 from streamweave_lab.connector_base.output_paths import COMPRESSED
@@ -38,11 +40,15 @@ def numbered_file(path: Path, number: int) -> Path:
     return path.with_name(f"{_stem(path)}-{number:06}{_suffix(path)}") if number else path
 
 
-def next_number(path: Path) -> int:
-    """Return the number after that of the last numbered file."""
-    pattern = re.compile(re.escape(_stem(path)) + r"-(\d{6,})" + re.escape(_suffix(path)))
-    matches = (pattern.fullmatch(file.name) for file in path.parent.iterdir())
-    return max((int(match[1]) for match in matches if match), default=0) + 1
+def number_of(path: Path, file: Path) -> int:
+    """Return the number in the name of a numbered file; 0 for any other name."""
+    digits = file.name.removeprefix(f"{_stem(path)}-").removesuffix(_suffix(path))
+    return int(digits) if digits.isdecimal() and numbered_file(path, int(digits)).name == file.name else 0
+
+
+def spare_for_number(path: Path, writer: str, number: int) -> Path:
+    """Return the name that `writer` gives to its finished file of this number, if the usual one is taken."""
+    return path.with_name(f"{_stem(path)}-{number:06}-{writer[:8]}{_suffix(path)}")
 
 
 def spare_file(path: Path, writer: str, line: int) -> Path:
@@ -54,10 +60,9 @@ def spare_file(path: Path, writer: str, line: int) -> Path:
 
 
 def files_by_shard(path: Path) -> dict[Path, int | None]:
-    """Return the files that sinks for `path` have written, each with its shard; None for a sink in one place."""
+    """Return the files that are named like those of a sink for `path`, each with the shard in its name, or None."""
     shard = r"(?:\.shard-(\d+))?"
-    # A number must begin with 0, so that a file with a date in its name is never taken for ours.
-    numbered_or_spare = r"(?:-0\d{5}|-[0-9a-f]{8}-line-\d+)?"
+    numbered_or_spare = r"(?:-\d{6,}(?:-[0-9a-f]{8})?|-[0-9a-f]{8}-line-\d+)?"
     pattern = re.compile(re.escape(_stem(path)) + shard + numbered_or_spare + re.escape(_suffix(path)))
     shard_by_file: dict[Path, int | None] = {}
     for file in sorted(path.parent.iterdir()):
@@ -65,18 +70,6 @@ def files_by_shard(path: Path) -> dict[Path, int | None]:
         if match and file.is_file():
             shard_by_file[file] = int(match[1]) if match[1] else None
     return shard_by_file
-
-
-def orphans(path: Path, shard: int | None, shards: Collection[int]) -> list[Path]:
-    """Return the "orphans" that the caller is responsible for: old files that belong to no current copy of the sink.
-
-    The sink runs on `shards` now, and the caller is its copy on `shard`. Only the lowest shard gets the orphans; the
-    others get none. `shard` is None if the sink runs in one place; then the files of all shards are orphans.
-    """
-    if not shards or shard not in (None, min(shards)):
-        return []
-    current: Collection[int | None] = (None,) if shard is None else shards
-    return [file for file, owner in files_by_shard(path).items() if owner not in current]
 
 
 def shards_with_notes(path: Path) -> list[int]:

@@ -6,13 +6,14 @@ cluster. A sink runs *in one place* if it is not copied for each shard; its file
 Subclasses do the writing.
 
 `mode` says what a run that is not resumed does with old files: "new" refuses them, "append" keeps them, and "replace"
-deletes them. Files of shards on which the sink no longer runs are the job of the lowest shard.
+deletes them. That applies only to the sink's `OwnFiles`. Files of shards on which the sink no longer runs are the job
+of the lowest shard.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from copy import copy
 from pathlib import Path
 from typing import Self
@@ -27,14 +28,20 @@ from streamweave_lab.connectors.files.write.file_names import (
     check_all_empty,
     file_of_shard,
     files_by_shard,
-    orphans,
+    number_of,
     shards_with_notes,
 )
+from streamweave_lab.connectors.files.write.own_files import OwnFiles
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement
+from streamweave_lab.showing import some_of
 from streamweave_lab.state.file_errors import explain_errors
+
+_FIRST_DATE = 10_000
+"""From here on, a number in the name of somebody else's file is taken for a date, and not mentioned."""
+_MAX_NAMES = 3
 
 
 class FileSink(DestinationSink):
@@ -42,6 +49,8 @@ class FileSink(DestinationSink):
 
     spread = "anywhere"  # tells the engine that any shard may write any item
     _can_undo = True  # outside a cluster, rows are written at once, and a resume removes those after its checkpoint
+    _cuts_files = False
+    """Whether a file grows and shrinks under its name, so that only its first line always stays."""
 
     def __init__(
         self, name: str, path: str | os.PathLike[str], mode: Mode, max_bytes: int | None, max_seconds: Duration | None
@@ -81,7 +90,12 @@ class FileSink(DestinationSink):
 
     def in_the_way(self) -> str:
         """Return why a run that is not resumed cannot write here, or "" if it can."""
-        return check_all_empty(self._old_files()) if self.mode == "new" else ""
+        if self.mode != "new":
+            return ""
+        alike = self._files_named_alike()
+        # Earlier releases kept no proof for some of their files, and a second run must not double those rows.
+        doubtful = [file for file in self._doubtful(alike) if alike[file].is_from_earlier_release()]
+        return check_all_empty(file for file, own in alike.items() if own.has(file)) or self._cannot_prove(doubtful)
 
     def _as_it_was_on(self, shard: int | None) -> Self:
         """Return a copy of this sink with the path that it has on `shard`, or in one place if `shard` is None."""
@@ -143,9 +157,47 @@ class FileSink(DestinationSink):
 
     def _old_files(self) -> list[Path]:
         """Return the existing files to which `mode` applies."""
-        # `path` has this copy's shard in it already, so its own files are those without a further one.
-        own = [file for file, shard in files_by_shard(self._full_path()).items() if shard is None]
-        shards = self._placement.shards if self._placement else ()
-        # These are the files that belong to no current copy. Only the copy that must deal with them gets any.
-        of_former_shards = orphans(self._drawn_in / self._whole, self._shard, shards)
-        return own + [file for file in of_former_shards if file not in own]
+        return [file for file, own in self._files_named_alike().items() if own.has(file)]
+
+    def _files_to_clear(self) -> list[Path]:
+        """Return the files that a run deletes when it begins, unless it appends. Warn of similar ones that stay."""
+        alike = self._files_named_alike()
+        if problem := self._cannot_prove(self._doubtful(alike)):
+            self.tell("data.files_left", problem, "warning")
+        files = [file for file, own in alike.items() if own.has(file)]
+        for file in files:
+            alike[file].adopt(file)
+        return files
+
+    def _files_named_alike(self) -> dict[Path, OwnFiles]:
+        """Return the files that may be this copy's job, each with the object that can prove it."""
+        shards = self._placement.shards if self._placement else frozenset()
+        current = () if self._shard is None else shards
+        has_former_shards = bool(shards) and self._shard in (None, min(shards))  # only one copy deals with those
+        shard_by_file = files_by_shard(self._as_it_was_on(None)._full_path())
+        own_by_shard = {
+            shard: OwnFiles(self._as_it_was_on(shard))
+            for shard in set(shard_by_file.values())
+            if shard == self._shard or (has_former_shards and shard not in current)
+        }
+        return {file: own_by_shard[shard] for file, shard in shard_by_file.items() if shard in own_by_shard}
+
+    def _doubtful(self, alike: dict[Path, OwnFiles]) -> list[Path]:
+        """Return the files that a user may take for this sink's, although nothing proves that."""
+        path = self._as_it_was_on(None)._full_path()
+        limit = max([_FIRST_DATE, *(own.last_number() for own in set(alike.values()))])
+        return [file for file, own in alike.items() if number_of(path, file) < limit and not own.has(file)]
+
+    def _cannot_prove(self, files: Sequence[Path]) -> str:
+        """Return what to do about files that are only named like this sink's; "" if there are none."""
+        if not files:
+            return ""
+        return (
+            f"{self.name} cannot prove that it wrote {some_of([file.name for file in files], _MAX_NAMES)} in "
+            f"{files[0].parent.absolute()}, so it deletes nothing of that; delete what is old output yourself, and "
+            f"keep other files apart by giving the sink another name or folder"
+        )
+
+    def _files_on_record(self) -> Collection[Path]:
+        """Return the files that this copy's records for resumes and rollbacks name. Earlier releases kept no more."""
+        return ()

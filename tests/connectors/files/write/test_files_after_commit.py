@@ -82,7 +82,7 @@ def test_the_mode_applies_to_the_files_of_a_run_with_other_shards(path, shards):
         for shard in sorted(shards, reverse=True):
             OnWorker(sink.on_shard(shard) if len(shards) > 1 else sink).commit([{"n": shard}])
 
-    path.with_stem("rows.shard-12").write_text('{"n":12}\n')
+    OnWorker(JSONLinesFile("rows", path).on_shard(12)).commit([{"n": 12}])
     path.with_stem("rows-20240101").write_text('{"n":99}\n')
     with pytest.raises(FileExistsError, match="shard-12"):
         run("new")

@@ -37,7 +37,7 @@ only_lines = pytest.mark.parametrize("path", [".jsonl"], indirect=True)
 
 
 def sink(path, name="rows", **settings):
-    return KINDS[path.suffix][0](name, path, **settings)
+    return KINDS[path.suffixes[0]][0](name, path, **settings)
 
 
 def numbers(path):

@@ -16,16 +16,18 @@ import json
 import os
 from contextlib import suppress
 from functools import partial
+from io import BytesIO
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connector_base.lineage import may_go_back
 from streamweave_lab.connectors.files.write.counts import Counts
-from streamweave_lab.connectors.files.write.file_names import next_number, numbered_file, spare_file
+from streamweave_lab.connectors.files.write.file_names import numbered_file, spare_file
 from streamweave_lab.connectors.files.write.growing_file import TAIL, check_can_create, check_free, digest
 from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.connectors.files.write.lines.record import Entry, Record
+from streamweave_lab.connectors.files.write.own_files import OwnFiles
 from streamweave_lab.connectors.files.write.piece_writer import PieceWriter
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explain_errors
@@ -147,17 +149,22 @@ class LinesDestination:
         # Unless the mode is "append", the first `write` removes the files that exist now.
         files_stay = lines_written is not None or pending.begun or sink.mode == "append"
         earlier_lines_are_written = max(lines_written or 0, pending.first) >= start
+        own = OwnFiles(sink)
+        file = numbered_file(self.path, self._file_number)
         prefix = b""
         if not self._file_number and (sink.max_bytes or sink.max_seconds):  # the first numbered file
-            self._begin_file(next_number(self.path) if files_stay else 1)
+            self._begin_file(own.next_number() if files_stay else 1)
         elif sink.max_seconds and self._since is not None and now >= self._since + sink.max_seconds:
             self._begin_file(self._file_number + 1)
+        elif earlier_lines_are_written and own.is_foreign(file, is_named=self._size > 0):
+            self._begin_file(max(self._file_number, own.last_number() if files_stay else 0) + 1)
         elif files_stay and earlier_lines_are_written:  # ask the disk, because another program may have moved the file
-            self._size, prefix = _end_of(numbered_file(self.path, self._file_number))
+            self._size, prefix = _end_of(file)
         return prefix
 
     def _begin_file(self, number: int) -> None:
-        self._file_number = number
+        """Continue in the file with this number, or with the next one whose name nobody else has taken."""
+        self._file_number = OwnFiles(self._sink).free_number(number)
         self._size = 0
         self._since = self._sink.clock.wall()
 
@@ -177,7 +184,9 @@ class LinesDestination:
         """Apply the sink's `mode` to the files of earlier runs, and register this writer."""
         sink = self._sink
         record = Record(self.path)  # runs outside a cluster note here which lines are theirs
-        self._counts.begin(writer, sink.mode, sink._old_files, create=not (sink.max_bytes or sink.max_seconds))
+        OwnFiles(sink).begin()
+        is_numbered = sink.max_bytes or sink.max_seconds
+        self._counts.begin(writer, sink.mode, sink._files_to_clear, create=None if is_numbered else self._create)
         if record.entries and not record.after(writer, part=0):  # it has entries, but none of ours
             # Note that we have taken over, so that such a run does not remove our lines if it is resumed. The entry
             # needs positions in files, which we do not know.
@@ -187,6 +196,12 @@ class LinesDestination:
                 Entry(run=writer, part=1, mark=unknown, before=unknown, folder=folder, own=False, takeover=sink.mode)
             )
 
+    def _create(self) -> None:
+        """Make the file if it is missing, so that it exists even if no line comes."""
+        if not os.path.lexists(self.path):
+            OwnFiles(self._sink).note(self.path, BytesIO())
+            self.path.touch()
+
     def _write_piece(self, pending: Pending, piece: _Piece) -> str:
         """Write a piece unless it is counted as written. Return a warning or ""."""
         pieces = PieceWriter(self._sink, self.path, pending.writer)  # knows each piece by its `end`
@@ -195,6 +210,7 @@ class LinesDestination:
         lines = b"".join(pending.rows[piece.start - pending.first : piece.end - pending.first])
         path = numbered_file(self.path, piece.file)
         spare = spare_file(self.path, pending.writer, piece.start)
+        own = OwnFiles(self._sink)
 
         def write(target: Path, offset: int, prefix: bytes) -> bool:
             """Return False, and write nothing, if `target` has other bytes there or ends before `offset`."""
@@ -202,7 +218,11 @@ class LinesDestination:
             return pieces.write(piece.end, target, offset, prefix + lines, before_writing=note)
 
         # If the spare file exists, an earlier attempt has chosen it.
-        fits = not spare.exists() and write(path, piece.offset, piece.prefix)
+        # At the offset 0, `write` tells somebody else's file from one with half of our first line.
+        is_taken = spare.exists() or (own.is_foreign(path, is_named=True) if piece.offset else path.is_dir())
+        fits = not is_taken and write(path, piece.offset, piece.prefix)
+        if not fits:
+            own.leave(path)
         if not (fits or write(spare, 0, b"")):
             raise StateError(f"{self._sink!r}: another program has changed {spare}; move it away, and resume the run")
         pieces.count(piece.end)  # raises the writer's count on the disk
@@ -211,17 +231,21 @@ class LinesDestination:
     def _note(
         self, writer: str, piece: _Piece, target: Path, offset: int, prefix: bytes, lines: bytes, file: IO[bytes]
     ) -> None:
-        """Note in the ledger where lines are about to be written, so that a rollback to a savepoint can find them.
+        """Note that the file is the sink's own, and in the ledger where lines are about to be written.
 
-        Lines that directly follow the previous ones need no note. The note's "mark" identifies the file even after a
-        rename. It describes the file as it will be after the first of these lines: inode, size, and a digest of its
-        last `TAIL` bytes.
+        A rollback finds them by that. Lines that directly follow the previous ones need no note there. The note's
+        "mark" identifies the file even after a rename. It describes the file as it will be after the first of these
+        lines: inode, size, and a digest of its last `TAIL` bytes.
         """
         inode = os.fstat(file.fileno()).st_ino
         start = offset + len(prefix)
+        first_line = lines[: lines.find(b"\n") + 1]
+        if offset:
+            OwnFiles(self._sink).adopt(target)
+        else:
+            OwnFiles(self._sink).note(target, BytesIO(first_line))
         # `may_go_back`: the run has a lasting store, so it can be rolled back.
         if may_go_back(self._sink) and self._next_position != _LinePosition(piece.start, target, inode, start):
-            first_line = lines[: lines.find(b"\n") + 1]
             tail_start = file.seek(max(0, offset - TAIL))
             tail = (file.read(offset - tail_start) + prefix + first_line)[-TAIL:]
             mark = {"file": inode, "bytes": start + len(first_line), "tail": digest(tail)}

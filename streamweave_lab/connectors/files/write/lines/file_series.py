@@ -18,13 +18,15 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
+from io import BytesIO
 from pathlib import Path
 from threading import Lock
-from typing import Any, NamedTuple
+from typing import IO, Any, NamedTuple
 from uuid import uuid4
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.files.write.file_names import next_number, numbered_file
+from streamweave_lab.connectors.files.write.file_names import numbered_file
+from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.growing_file import TAIL, Change, GrowingFile, digest
 from streamweave_lab.connectors.files.write.lines.moved_files import (
     LineCount,
@@ -34,8 +36,8 @@ from streamweave_lab.connectors.files.write.lines.moved_files import (
     remove_bytes,
 )
 from streamweave_lab.connectors.files.write.lines.record import Entry, Record
-from streamweave_lab.graph.node import Node
-from streamweave_lab.state.file_errors import explained
+from streamweave_lab.connectors.files.write.own_files import OwnFiles
+from streamweave_lab.state.file_errors import explain_errors, explained
 from streamweave_lab.state.system_files import may_be_open, move_own_file
 
 _SECONDS_TO_RECREATE = 1.0
@@ -73,7 +75,7 @@ class FileSeries:
     """
 
     def __init__(
-        self, path: Path, node: Node, max_bytes: int | None = None, keeps_all: Callable[[], bool] = lambda: False
+        self, path: Path, node: FileSink, max_bytes: int | None = None, keeps_all: Callable[[], bool] = lambda: False
     ) -> None:
         self._path = path
         self._node = node
@@ -111,20 +113,12 @@ class FileSeries:
         """
         self.run = run
         on_record = on_record or bool(self._record.entries)
-        full_files = []
         if mode == "replace":
-            # These are the marks of the files that the sink itself has rotated.
-            full_files = [entry["before"] for entry in self._record.entries if entry["own"]]
             self.file.cut(0)
         if on_record:
             self._take_over(mode)
         else:
             self.file.end_line()
-        # Delete the rotated files only after the takeover is recorded. Otherwise, after a crash in between, the earlier
-        # run could resume as if it still had all its lines.
-        for mark in full_files:
-            if place := find_file(self._path, mark, folders=set(), since=SYSTEM_CLOCK.wall()):
-                place.unlink()
 
     def _take_over(self, how: str) -> None:
         """Enter a takeover at the end of the file. `how` is the sink's mode, or "resume"."""
@@ -169,7 +163,10 @@ class FileSeries:
         self.handle_changes(at_once=True)
         if self.file is not full or not full.size:  # another program has just moved or emptied it
             return
-        place = numbered_file(self._path, next_number(self._path))
+        own = OwnFiles(self._node)
+        with explain_errors(self._path, "renamed"), self._path.open("rb") as content:
+            place = numbered_file(self._path, own.next_number())
+            own.note(place, content)
         try:
             move_own_file(partial(self._path.rename, place), full.close)  # closes it only if the system requires that
         except OSError as error:
@@ -255,6 +252,9 @@ class FileSeries:
             return
         if self._ended_part:
             self._enter_new_part(self.file.mark(), data, *self._ended_part)
+        elif not self.file.size and self._record.entries:  # a checkpoint may know this file only by its inode
+            *earlier, last = self._record.entries
+            self._record.replace([*earlier, {**last, "first_line": _first_line_in(BytesIO(data))}])
         size, tail = self.file.size, self.file.tail
         if (start := self.file.append(data)) != size:  # another program has emptied or extended it at this very moment
             before = self.file.mark() | {"bytes": size, "tail": digest(tail)}
@@ -357,8 +357,20 @@ class FileSeries:
         for start, end in reversed(bounds):
             place = find_file(self._path, end, folders, since) if end else None
             if place is None:
-                place = find_file(self._path, start, folders, since)
+                place = self._find_by_start(start, folders, since)
             yield _Part(place, start, end["bytes"] if end else None)
+
+    def _find_by_start(self, start: dict[str, Any], folders: set[Path], since: float) -> Path | None:
+        """Return the file in which a part begins. An inode alone proves nothing, because a later file may get it."""
+        place = find_file(self._path, start, folders, since)
+        if place is None or start["bytes"] or "head" in start or place == self._path or not place.stat().st_size:
+            return place
+        with place.open("rb") as file:
+            if _first_line_in(file) in (entry.get("first_line") for entry in self._record.entries):
+                return place
+        text = f"{place} stays as it is, because nothing proves that it was {self._path}"
+        self._node.tell("sink.file_changed", f"{text}; if it was, delete it, because its lines come again", "warning")
+        return None
 
     def _remove_later(self, mark: dict[str, Any], later: list[Entry], since: float) -> int:
         """Remove the lines after `mark`, and their entries `later`. Return the number of lines."""
@@ -441,3 +453,8 @@ class FileSeries:
         text = f"{self._path} has changed since the checkpoint: it was renamed, shortened or replaced"
         self._node.tell("sink.file_changed", f"{text}; the next lines follow what is there", "warning")
         return 0
+
+
+def _first_line_in(file: IO[bytes]) -> str:
+    """Return a digest of the start of the first line."""
+    return digest(file.readline(TAIL))

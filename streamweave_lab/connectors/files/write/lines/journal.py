@@ -65,6 +65,7 @@ class LinesJournal(Undoable):
         sink._check_mode()  # again, now that no other writer can add lines
         with explain_errors(self._path, "written"):
             has_store = sink._link is not None and sink._link.has_store  # `_link` describes the sink's run
+            old_files = [] if sink.mode == "append" else sink._files_to_clear()  # while the old records are there
             if sink.mode != "append":
                 Ledger(self._path).clear()  # notes on where runs in a cluster have put the old lines
             # The record of runs is needed only if there may be other runs' lines, or this run may be resumed.
@@ -74,7 +75,9 @@ class LinesJournal(Undoable):
                 counts = Counts(self._path)
                 if counts.read():  # a run in a cluster has written here; become the only writer, so it cannot resume
                     counts.begin(files.run, "append", old_files=list)  # `list` as a function that returns no files
-                for file in sink._old_files():
+                # Delete them only after the takeover is recorded. Otherwise, after a crash in between, the earlier run
+                # could resume as if it still had all its lines.
+                for file in old_files:
                     if file != self._path:
                         file.unlink()
 

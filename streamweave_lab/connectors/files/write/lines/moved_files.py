@@ -57,7 +57,7 @@ def find_file(path: Path, mark: dict[str, Any], folders: set[Path], since: float
         # Only its inode is known, which another file can get once this one is deleted. So require a similar name too.
         renamed = (place for place in renamed if place.name.startswith(path.stem))
     candidates = chain([path], renamed, _copies(path, folders, since), elsewhere)
-    return next((place for place in candidates if _has_mark(place, mark)), None)
+    return next((place for place in candidates if has_mark(place, mark)), None)
 
 
 def count_lines(place: Path, start: int, end: int | None = None) -> LineCount:
@@ -103,7 +103,7 @@ def remove_bytes(place: Path, start: int, end: int | None = None) -> bool:
     return True
 
 
-def _has_mark(place: Path, mark: dict[str, Any]) -> bool:
+def has_mark(place: Path, mark: dict[str, Any]) -> bool:
     """Return whether the file at `place` is the one with this mark, or a copy of it, perhaps with more lines."""
     size = mark["bytes"]
     head = mark.get("head")

@@ -41,6 +41,8 @@ class Entry(TypedDict):
     takeover: NotRequired[str]
     """Present if the earlier lines may be another run's, so that no resume may remove them. The value is the sink's
     `mode`, or "resume"."""
+    first_line: NotRequired[str]
+    """A digest of the start of the first line that the run has written to an empty file after this entry."""
 
 
 class Record:

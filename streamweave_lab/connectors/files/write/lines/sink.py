@@ -7,11 +7,13 @@ resume removes those after its checkpoint. On the shards of a cluster (copies of
 
 from __future__ import annotations
 
+import json
 import os
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import is_dataclass
 from itertools import chain
 from json import JSONEncoder
+from pathlib import Path
 from typing import Any
 
 from msgspec import Struct
@@ -21,14 +23,19 @@ from streamweave_lab.connector_base.driver.at_once import tell_of_later_rows
 from streamweave_lab.connector_base.json_values import to_json_line
 from streamweave_lab.connector_base.output_paths import COMPRESSED, Mode
 from streamweave_lab.connector_base.undoable import Undoable
-from streamweave_lab.connectors.files.write.file_names import files_by_shard
+from streamweave_lab.connectors.files.write.file_names import files_by_shard, number_of
 from streamweave_lab.connectors.files.write.file_sink import FileSink
+from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.connectors.files.write.lines.destination import LinesDestination
 from streamweave_lab.connectors.files.write.lines.journal import LinesJournal
 from streamweave_lab.connectors.files.write.lines.lengths import cut_back
+from streamweave_lab.connectors.files.write.lines.moved_files import has_mark
+from streamweave_lab.connectors.files.write.lines.record import Record
+from streamweave_lab.connectors.files.write.own_files import OwnFiles
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
+from streamweave_lab.grouping import grouped
 
 _MIN_BATCH = 4
 """Fewer items than this are encoded faster one by one."""
@@ -49,8 +56,8 @@ class JSONLinesFile(FileSink):
     digits. Bytes become base64 if the item is a dataclass or Struct, and otherwise UTF-8 text. Lines are in the file as
     soon as the sink has processed their batch, and on the disk with each checkpoint and at the end.
 
-    **An existing file.** `mode` says what a run that is not resumed does with files that are not empty: "new" refuses
-    them, "append" continues at the end, and "replace" begins anew.
+    **An existing file.** `mode` says what a run that is not resumed does with the sink's own files: "new" refuses
+    them if they are not empty, "append" continues at the end, and "replace" begins anew.
 
     **Several files.** Other programs may rename, copy, compress, empty or delete the file, as logrotate does. The next
     lines then go to a new file at `path`, at the latest after the next checkpoint or SIGHUP, and an event reports it.
@@ -69,6 +76,8 @@ class JSONLinesFile(FileSink):
     0, a URL, or the name of a compressed file. The run fails with FileExistsError if `mode` is "new" and the file is
     not empty, and with StateError if another sink or process is writing to it.
     """
+
+    _cuts_files = True
 
     def __init__(
         self,
@@ -123,12 +132,33 @@ class JSONLinesFile(FileSink):
     def _cut_back(self, lengths: Mapping[str, Any]) -> None:
         """Roll back to a savepoint of an earlier release, which has recorded the `lengths` of the files."""
         # The inherited `_placement` is set on a shard, which cuts only the files for which it is responsible.
-        files = self._old_files() if self._placement else [*files_by_shard(self._full_path())]
+        alike = self._files_named_alike()
+        if not self._placement:
+            shard_by_file = files_by_shard(self._full_path())
+            alike = {file: OwnFiles(self._as_it_was_on(shard)) for file, shard in shard_by_file.items()}
+        files = [file for file, own in alike.items() if file.name in lengths or own.has(file)]
+        if problem := self._cannot_prove([file for file in self._doubtful(alike) if file not in files]):
+            self.tell("sink.rows_kept", problem, "warning")
         removed, changed = cut_back(files, lengths)  # a number of lines, and a file that is not as it was, if any
         if changed:
             text = f"{changed} has been changed or replaced since the savepoint, so {self.name} removes no rows there"
             self.tell("sink.rows_kept", f"{text}; those that come again are there twice", "warning")
         tell_of_later_rows(self, removed, unreplayable_sources=())  # reports how many lines were removed
+
+    def _files_on_record(self) -> Collection[Path]:
+        """Return the files that shards have noted in the ledger, and those that a run on one loop has rotated."""
+        path = self._full_path()
+        ledger = Ledger(path)
+        notes = (ledger.read(writer, number) for writer, numbers in ledger.numbers().items() for number in numbers)
+        marks = [(path.with_name(note["name"]), note["mark"]) for note in map(json.loads, filter(None, notes))]
+        # The record has no names. So a file must have the content of a rotated one, and a number that was reached.
+        entries = Record(path).entries
+        rotated = [entry["before"] for entry in entries if entry["own"]]
+        rotated_by_size = grouped((mark["bytes"], mark) for mark in rotated)
+        for file in files_by_shard(path) if rotated else ():
+            if 0 < number_of(path, file) < entries[0]["part"] + len(rotated):
+                marks += [(file, mark) for mark in rotated_by_size.get(file.stat().st_size, ())]
+        return {file for file, mark in marks if has_mark(file, mark)}
 
     def _undoable(self, destination: Any) -> Undoable | None:
         """Return the writer that the base class uses outside a cluster. Its lines can be undone by a resume."""

@@ -159,7 +159,8 @@ class LinesTakingBack:
         if place is None:
             with suppress(FileNotFoundError):  # the first line was never written whole, or is removed already
                 stat = path.stat()
-                if stat.st_ino == mark["file"] and note["offset"] <= stat.st_size < mark["bytes"]:
+                is_short = stat.st_ino == mark["file"] and note["offset"] <= stat.st_size < mark["bytes"]
+                if is_short and not count_lines(path, note["offset"]).lines:  # a later file may have the same inode
                     place = path
         if place is None:
             self._reasons.append(f"{path} was moved away or changed")

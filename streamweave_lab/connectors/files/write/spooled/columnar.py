@@ -66,8 +66,8 @@ class ParquetFile(_ColumnarFile):
     `rows-000001.parquet` and so on. Without them the file appears at the end of the run. Each shard has its own files.
     `compression` is "zstd", "snappy", "gzip", "brotli", "lz4" or None.
 
-    `mode` says what a run that is not resumed does with existing files: "new" refuses them, "append" adds numbered
-    files next to them, and "replace" deletes them.
+    `mode` says what a run that is not resumed does with the sink's own files: "new" refuses them, "append" adds
+    numbered files next to them, and "replace" deletes them. Other files with similar names stay.
 
     Raises: MissingExtraError without the extra `tables`; FileNotFoundError if the folder does not exist; GraphError for
     a URL or a setting that cannot work.

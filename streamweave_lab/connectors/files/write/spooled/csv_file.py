@@ -54,8 +54,8 @@ class CSVFile(TableFile):
     compression) or `max_seconds` the files are `rows-000001.csv` and so on, each with a header. Without them the file
     appears at the end of the run. Each shard has its own files, such as `rows.shard-3.csv`.
 
-    `mode` says what a run that is not resumed does with existing files: "new" refuses them, "append" adds numbered
-    files next to them, and "replace" deletes them.
+    `mode` says what a run that is not resumed does with the sink's own files: "new" refuses them, "append" adds
+    numbered files next to them, and "replace" deletes them. Other files with similar names stay.
 
     Raises: FileNotFoundError if the folder does not exist; GraphError for a URL or a setting that cannot work.
     """

@@ -23,7 +23,6 @@ from pathlib import Path
 
 from streamweave_lab.connector_base.destination import begun_anew
 from streamweave_lab.connector_base.undoable import Mark
-from streamweave_lab.connectors.files.write.file_names import numbered_file
 from streamweave_lab.connectors.files.write.growing_file import replace_durably
 from streamweave_lab.connectors.files.write.spooled.spools import BLOCK, Part, Spools
 from streamweave_lab.errors import StateError
@@ -57,6 +56,7 @@ class Recovery:
             last_file = spools.counts.read().get(self._writer, -1)
         self._last_file = last_file
         """The highest number of a file that the writer may have finished; -1 if it is not known."""
+        self._own = spools.own_files()
         self._last_schema = spools.saved_schema(self._writer) or spools.format.schema
         """The columns at the time of the crash; None if not known. Rows after the checkpoint may have defined them."""
 
@@ -79,7 +79,11 @@ class Recovery:
         if saved_number == 0 and self.part.rows:  # file 0 stays for its readers until its next version replaces it
             first_unwanted = 1
         for number in range(first_unwanted, self._last_file + 1):
-            self._file_path(number).unlink(missing_ok=True)
+            if self._has_file(number):
+                self._own.adopt(self._file_path(number))
+                self._file_path(number).unlink(missing_ok=True)
+            elif self._file_path(number).exists():
+                self._warn(f"{self._file_path(number)} is not as this run wrote it, so it stays, with any rows in it")
         for number in spools.numbers(writer):  # of the spools that exist
             if number < saved_number:  # it was full before the checkpoint, and a crash has left it behind
                 spools.finish(writer, number, spools.format.schema)  # turns it into its file
@@ -106,6 +110,7 @@ class Recovery:
                 if self._cut_torn_row(number).rows:
                     spools.finish(writer, number, self._last_schema)
                 else:
+                    self._own.leave(self._file_path(number))
                     spools.discard(writer, number)
             self.part = Part(last_number + 1)
             return later_rows
@@ -119,7 +124,11 @@ class Recovery:
     # --- Inspect ---
 
     def _file_path(self, number: int) -> Path:
-        return numbered_file(self._spools.path, number)
+        return self._spools.file(self._writer, number)
+
+    def _has_file(self, number: int) -> bool:
+        """Return whether the writer's file of this number is there, and has not been changed or replaced."""
+        return self._own.has(self._file_path(number), is_named=True)
 
     def _spool_path(self, number: int) -> Path:
         return self._spools.spool(self._writer, number)
@@ -135,7 +144,7 @@ class Recovery:
         """Return how many rows a spool has, or else its file; 0 if that was moved away or cannot be read."""
         with suppress(FileNotFoundError), self._spool_path(number).open("rb") as spool:
             return sum(1 for _ in self._spools.format.whole_rows(spool))
-        if number <= self._last_file:
+        if number <= self._last_file and self._has_file(number):
             with suppress(FileNotFoundError, *_UNREADABLE), self._file_path(number).open("rb") as file:
                 return self._spools.format.count(file)
         return 0
@@ -198,12 +207,13 @@ class Recovery:
     def _take_back_file(self) -> None:
         """Rebuild the checkpoint's spool from its file. If that is gone or can stay, continue in an empty spool."""
         number = self.part.number
-        if not (path := self._file_path(number)).exists():
-            self._warn(
-                f"{path} was moved or deleted; if it has rows from after the checkpoint, these are written again"
-            )
+        path = self._file_path(number)
+        if not self._has_file(number):
+            what = "changed or replaced" if path.exists() else "moved or deleted"
+            self._warn(f"{path} was {what}; if it has rows from after the checkpoint, these are written again")
             self.part = Part(number + 1 if number else 0)
             return
+        self._own.adopt(path)
         self._spools.discard(self._writer, number)
         # A numbered file without later rows, as after a suspend, stays as its readers know it.
         if number and self._rows_in(number) == self.part.rows:

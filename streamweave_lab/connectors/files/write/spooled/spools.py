@@ -25,10 +25,11 @@ from msgspec import msgpack
 
 from streamweave_lab.connector_base.lineage import may_go_back
 from streamweave_lab.connectors.files.write.counts import Counts
-from streamweave_lab.connectors.files.write.file_names import next_number, numbered_file
+from streamweave_lab.connectors.files.write.file_names import numbered_file, spare_for_number
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.growing_file import check_can_create, check_free, replace_durably
 from streamweave_lab.connectors.files.write.ledger import Ledger
+from streamweave_lab.connectors.files.write.own_files import OwnFiles
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explain_errors
 from streamweave_lab.state.system_files import patiently, sync_file, sync_folder
@@ -136,17 +137,26 @@ class Spools:
 
     def first_part(self) -> Part:
         """Return the part with which a run begins that is not resumed."""
-        if self.mode == "append":
-            number = next_number(self.path)
-            if number > 1 or self.path.exists():  # there are old files, so add a numbered one
-                return Part(number)
-        return Part(1 if any(self.limits) else 0)  # without limits there is only one file, which has no number
+        own = self.own_files()
+        if self.mode == "append" and (own.last_number() or own.has(self.path)):  # add a numbered file to the old ones
+            return Part(own.next_number())
+        return Part(own.free_number(1 if any(self.limits) else 0))  # without limits, the only file has no number
+
+    def own_files(self) -> OwnFiles:
+        """Return the object that proves which files the sink has written."""
+        return OwnFiles(self._sink)
+
+    def file(self, writer: str, number: int) -> Path:
+        """Return where a writer's finished file of this number is, if it exists."""
+        spare = spare_for_number(self.path, writer, number)
+        return spare if spare.exists() else numbered_file(self.path, number)
 
     def begin(self, writer: str) -> None:
         """Keep, delete or refuse the files of earlier runs, as `mode` says, and remove their spools."""
         leftovers = [*self._of_others(writer, "*.spool"), *self._of_others(writer, "*.schema")]
         self.check_no_rows_left(writer)
-        self.counts.begin(writer, self.mode, old_files=self._sink._old_files)
+        self.own_files().begin()
+        self.counts.begin(writer, self.mode, old_files=self._sink._files_to_clear)
         for file in leftovers:
             file.unlink(missing_ok=True)
 
@@ -158,21 +168,32 @@ class Spools:
         """Return the numbers of the spools that exist."""
         return sorted(int(file.stem.partition("-")[2]) for file in self.counts.folder.glob(f"{writer}-*.spool"))
 
-    def publish(self, writer: str, number: int, schema: Any, is_done: Callable[[], bool] = lambda: False) -> None:
+    def publish(
+        self,
+        writer: str,
+        number: int,
+        schema: Any,
+        is_done: Callable[[], bool] = lambda: False,
+        *,
+        is_counted: bool = False,
+    ) -> None:
         """Write the file of a spool as a draft, and give it its name in one step.
 
         In a cluster, a worker that was thought dead may do this at the same time as its successor. `is_done` returns
-        whether the other one has finished the file; then this one leaves it alone.
+        whether the other one has finished the file; then this one leaves it alone. With `is_counted`, the number
+        becomes the writer's count, so that a resumed run knows how far its files reach.
         """
         draft = self.counts.folder / f"{number}-{uuid4().hex}.draft"
-        target = numbered_file(self.path, number)
-        with explain_errors(target, "written"):
+        with explain_errors(numbered_file(self.path, number), "written"):
             try:
                 with draft.open("wb") as file, self.spool(writer, number).open("rb") as spool:
                     self.format.write(spool, file, schema)
                     sync_file(file)
                 # If this worker hangs after the check, the other one's `discard` removes the draft, and renaming fails.
                 if not is_done():
+                    target = self._claim_name(writer, number, draft)
+                    if is_counted:
+                        self.counts.raise_to(writer, number)
                     if may_go_back(self._sink):  # the run has a store, so it may be rolled back one day
                         self.ledger.add(writer, number)
                     patiently(draft.replace, target)  # retries on Windows while a reader has the file open
@@ -183,11 +204,20 @@ class Spools:
             finally:
                 draft.unlink(missing_ok=True)
 
+    def _claim_name(self, writer: str, number: int, draft: Path) -> Path:
+        """Return the name for a draft, and note it as the sink's own. It is a spare one if the usual one is taken."""
+        own = self.own_files()
+        target = self.file(writer, number)
+        if own.is_foreign(target):
+            own.leave(target)
+            target = spare_for_number(self.path, writer, number)
+        with draft.open("rb") as content:
+            own.note(target, content)
+        return target
+
     def finish(self, writer: str, number: int, schema: Any) -> None:
         """Turn a spool into its file, outside a cluster."""
-        # Record the number of the writer's last file first, so that a resumed run knows every file of its own.
-        self.counts.raise_to(writer, number)
-        self.publish(writer, number, schema)
+        self.publish(writer, number, schema, is_counted=True)
         self.discard(writer, number)
 
     def discard(self, writer: str, number: int) -> None:

@@ -8,13 +8,17 @@ copies of the graph. The engine calls the private methods, which override those 
 from __future__ import annotations
 
 import os
+from collections.abc import Collection
+from pathlib import Path
 from typing import Any
 
 from streamweave_lab.connector_base.destination import Destination
 from streamweave_lab.connector_base.output_paths import Mode, check_mode_and_limits
 from streamweave_lab.connector_base.undoable import Undoable
 from streamweave_lab.connectors.files.write.counts import Counts
+from streamweave_lab.connectors.files.write.file_names import numbered_file
 from streamweave_lab.connectors.files.write.file_sink import FileSink
+from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.connectors.files.write.spooled.destination import SpoolDestination
 from streamweave_lab.connectors.files.write.spooled.journal import SpoolJournal
 from streamweave_lab.connectors.files.write.spooled.spools import Limits, RowFormat, Spools
@@ -67,6 +71,11 @@ class TableFile(FileSink):
         counts = Counts(self._full_path()).read()  # how much each current writer has written, by name
         # Such a start has put its own writer in the place of the former one, and has written nothing.
         return bool(counts) and writer not in counts and not any(counts.values())
+
+    def _files_on_record(self) -> Collection[Path]:
+        """Return the files that the ledger lists."""
+        path = self._full_path()
+        return {numbered_file(path, number) for numbers in Ledger(path).numbers().values() for number in numbers}
 
     def _undoable(self, destination: Any) -> Undoable | None:
         """Return the object that writes outside a cluster. It shares the spools of `destination`."""

@@ -12,11 +12,11 @@ are removed last, so after a crash the rollback can be repeated.
 from __future__ import annotations
 
 from dataclasses import asdict
+from itertools import takewhile
 from typing import Any, cast
 
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connector_base.lineage import GivenUp, TakenBack, writer_in
-from streamweave_lab.connectors.files.write.file_names import next_number
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.spooled.destination import SpoolDestination
 from streamweave_lab.connectors.files.write.spooled.recovery import Recovery
@@ -72,10 +72,14 @@ def _return_to(sink: FileSink, mark: dict[str, Any], *, keep: bool = False) -> i
     writer = mark["writer"]
     numbers = spools.ledger.numbers().get(writer, [])
     last_file = max(numbers, default=-1)
-    # Earlier releases kept no ledger, and their writers have no "_" in their names. Any file may belong to such a
-    # writer, so take the highest number that exists.
-    if not numbers and writer in spools.counts.read() and "_" not in writer:
-        last_file = next_number(spools.path) - 1
+    # The first releases kept no ledger, and their writers have no "_" in their names. On one loop, the count of such a
+    # writer is the number of its last file.
+    if not numbers and "_" not in writer and writer in (counts := spools.counts.read()):
+        last_file = counts[writer]
+        if mark["part"].get("checksum", 0) is None:  # a shard counts pieces, of which each file has at least one
+            first = mark["part"]["number"]
+            finished = range(first, min(spools.numbers(writer), default=first + counts[writer] if first else 1))
+            last_file = max(takewhile(lambda number: spools.file(writer, number).exists(), finished), default=-1)
     recovery = Recovery(sink, spools, mark, last_file=last_file)
     rows = recovery.keep() if keep else recovery.take_back()
     part = recovery.part  # the spool with which the writer would go on
