@@ -9,7 +9,6 @@ All take `place`, the path or URL of a store as the user gave it, and ignore URL
 
 from __future__ import annotations
 
-import os
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
@@ -21,15 +20,6 @@ from streamweave_lab.errors import StateError
 # The names that the command `deploy` gives to the store.
 FOLDER_STORE = "checkpoints"
 SQLITE_STORE = "checkpoints.db"
-
-
-def create_private(place: str) -> None:
-    """If `place` is the missing SQLite store of a unit, create it for its user alone. Others may read its folder."""
-    from streamweave_lab.state.stores.sqlite import SqliteStore
-
-    if place == f"{os.environ.get('STATE_DIRECTORY')}/{SQLITE_STORE}" and not Path(place).exists():
-        with closing(SqliteStore(place)) as store, store.transaction():
-            Path(place).chmod(0o600)
 
 
 def continue_in(place: str) -> None:

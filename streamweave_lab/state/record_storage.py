@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import os
 import shutil
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 
 from streamweave_lab.state.stores.folder_files import RemoteFiles
-from streamweave_lab.state.system_files import patiently
+from streamweave_lab.state.system_files import as_private_as_folder, patiently
 
 
 class RecordStorage(Protocol):
@@ -59,12 +60,12 @@ def record_storage_of(store: object) -> RecordStorage | None:
 class FolderRecordStorage:
     """Record storage in a folder on this machine. The folder above it must exist.
 
-    With `as_private_as`, only those who may read that file may enter the folder.
+    `mode` returns the permissions with which the folder is created. By default it is for its owner alone.
     """
 
-    def __init__(self, folder: str | os.PathLike[str], *, as_private_as: Path | None = None) -> None:
+    def __init__(self, folder: str | os.PathLike[str], mode: Callable[[], int] = lambda: 0o700) -> None:
         self._folder = Path(folder).absolute()
-        self._as_private_as = as_private_as
+        self._mode = mode
 
     def __str__(self) -> str:
         return str(self._folder)
@@ -87,8 +88,8 @@ class FolderRecordStorage:
     def append(self, name: str, data: bytes) -> None:
         """Add to a file. This does not wait for the disk, which would hold up the checkpoints that do."""
         if not self._folder.is_dir():
-            self._folder.mkdir(self._folder_mode(), exist_ok=True)
-        with (self._folder / name).open("ab") as file:
+            self._folder.mkdir(self._mode(), exist_ok=True)
+        with open(self._folder / name, "ab", opener=as_private_as_folder) as file:
             file.write(data)
 
     def delete(self, name: str) -> None:
@@ -103,15 +104,6 @@ class FolderRecordStorage:
 
     def close(self) -> None:
         """Do nothing: no file stays open."""
-
-    def _folder_mode(self) -> int:
-        """Return the permissions for the new folder: those of the file `as_private_as`, or else the default."""
-        with suppress(FileNotFoundError):
-            if self._as_private_as is not None:
-                mode = self._as_private_as.stat().st_mode & 0o666
-                enter_if_readable = (mode & 0o444) >> 2  # each read bit, moved to the place of the execute bit
-                return 0o700 | mode | enter_if_readable
-        return 0o777
 
 
 class RemoteRecordStorage:

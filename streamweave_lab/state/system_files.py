@@ -38,6 +38,11 @@ def sync_file(file: IO[Any]) -> None:
     os.fsync(file.fileno())
 
 
+def as_private_as_folder(path: str, flags: int) -> int:
+    """Open a file, as an `opener` of `open`. If that creates it, only those who may read its folder may read it."""
+    return os.open(path, flags, Path(path).parent.stat().st_mode & 0o666 | 0o600)
+
+
 def truncate_durably(path: Path, size: int) -> None:
     """Shorten a file to `size` bytes, and wait until that is on the disk."""
     with path.open("r+b") as file:

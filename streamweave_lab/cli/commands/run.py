@@ -110,7 +110,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
     from streamweave_lab.ops.logs.logs import service_log
     from streamweave_lab.ops.logs.settings import VARIABLE as LOG_VARIABLE
     from streamweave_lab.ops.preflight import BusyStoreProblem, code_among
-    from streamweave_lab.ops.service_store import continue_in, create_private
+    from streamweave_lab.ops.service_store import continue_in
     from streamweave_lab.ops.systemd import starting
 
     with ExitStack() as cleanup, ExitStack() as loading:
@@ -127,7 +127,6 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
         target = load(spec, config_class, notes.warn)
         store = None
         if options["checkpoint"] is not None:
-            create_private(options["checkpoint"])
             if resume_from(options):
                 continue_in(options["checkpoint"])  # a new SQLite store takes over from an earlier folder
             store = store_at(options["checkpoint"], options["keep"] or KEEP)

@@ -13,6 +13,8 @@ The layout under `base` is:
 A node's state is its pieces, if it has any, followed by its tail. Ids count through all graphs in the store. Other
 processes may write and prune at any time, and reading takes no lock against them. So a read that fails checks whether
 the checkpoint has just been pruned, before it reports damage.
+
+`base` may have other files too. A folder whose name is a number is a checkpoint only if its contents prove that.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
+from itertools import count
 from os import PathLike, fspath
 from pathlib import Path
 from threading import RLock
@@ -180,6 +183,8 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
         """
         self._check_server_answers()
         try:  # without the lock, because the previous owner may still be writing
+            if isinstance(self._files, LocalFiles):
+                self._files.create_base()
             lease = self._lease(graph, alive).take()
         except OSError as error:
             raise store_error(self.base, "written", error) from error
@@ -194,7 +199,7 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
         """Return where runs keep their record: in the folder `.record`, next to the checkpoints."""
         name = ".record" + ("" if self.shard is None else f".shard_{self.shard}")
         if isinstance(self._files, LocalFiles):
-            return FolderRecordStorage(self._files.base / name)
+            return FolderRecordStorage(self._files.base / name, self._files.folder_mode)
         return RemoteRecordStorage(self._files, name, self.base)
 
     def close(self) -> None:
@@ -241,10 +246,24 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
         return f"checkpoint {self.base}/{self._folder(number)}"
 
     def _all_ids(self) -> Sequence[int]:
-        names = (int(name) for name in self._files.names() if name.isascii() and name.isdigit())
-        return [
-            number for number in names if self.shard is None or f"shard_{self.shard}" in self._files.names(f"{number}")
-        ]
+        numbers = {int(name) for name in self._files.names() if name.isascii() and name.isdigit()}
+        return [number for number in numbers if self._is_known(number) or self._is_checkpoint(number)]
+
+    def _is_known(self, number: int) -> bool:
+        """Return whether the folder was read before. The name of a shard's can outlast it, so that is never enough."""
+        return self.shard is None and number in self._graph_by_id
+
+    def _is_checkpoint(self, number: int) -> bool:
+        """Return whether a folder is a checkpoint, even a damaged or unfinished one, and not somebody else's."""
+        folder = self._folder(number)
+        if {METADATA, MANIFEST, COMMITTED}.issubset(self._files.names(folder)):
+            return True
+        metadata = self._files.read(f"{folder}/{METADATA}") or b""
+        if metadata.startswith(_metadata(number, {}).removesuffix(b"null}")):
+            return True
+        with suppress(StateError):
+            return bool(self._manifest(number))  # it has its checksum
+        return False
 
     def _ids(self, graph: str) -> Sequence[int]:
         """Return the ids of a graph's checkpoints, the newest first, and of those too damaged to say their graph."""
@@ -350,7 +369,9 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
             last = max(self._all_ids(), default=0)
             if checkpoint.id and checkpoint.id <= last:
                 raise StateError(old_id_text(self.base, checkpoint.id, last))
-            numbered = replace(checkpoint, id=checkpoint.id or last + 1)
+            taken = self._files.names() if self.shard is None else ()  # shards share the folder of an id
+            free = next(number for number in count(last + 1) if str(number) not in taken)
+            numbered = replace(checkpoint, id=checkpoint.id or free)
             try:
                 self._files.create_folder(self._folder(numbered.id), _contents(numbered))
             except FileExistsError:  # another process has just used this id
@@ -428,10 +449,10 @@ def _file_names(nodes: Mapping[str, object]) -> dict[str, str]:
     taken: set[str] = set()
     for node in nodes:
         name = stem = re.sub(r"[^A-Za-z0-9_.-]", "_", node)[:100]
-        count = 1
+        number = 1
         while name.casefold() in taken:
-            count += 1
-            name = f"{stem}~{count}"
+            number += 1
+            name = f"{stem}~{number}"
         taken.add(name.casefold())
         files[node] = f"{name}.bin"
     return files

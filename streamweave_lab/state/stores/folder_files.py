@@ -11,19 +11,23 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import shutil
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from itertools import chain
 from pathlib import Path, PurePosixPath
 from typing import Any, Protocol, cast
 from uuid import uuid4
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.extras import needing
-from streamweave_lab.state.system_files import patiently, sync_file, sync_folder
+from streamweave_lab.state.system_files import as_private_as_folder, patiently, sync_file, sync_folder
 
 STALE = 3600.0
 """Seconds after which a temporary folder counts as left by a crash."""
+_TEMPORARY = re.compile(r"\.(tmp|gone)-.+-[0-9a-f]{32}")
+"""The name of a folder that is being written or deleted. It ends in a random token, which no person would choose."""
 
 
 class Files(Protocol):
@@ -87,8 +91,8 @@ class LocalFiles:
         """Write each file under a temporary name, and rename it."""
         target = self.base / folder
         if not target.is_dir():
-            self._create_base()
-            target.mkdir(parents=True, exist_ok=True)
+            self.create_base()
+            target.mkdir(self.folder_mode(), parents=True, exist_ok=True)
             for above in Path(folder).parents:
                 sync_folder(self.base / above)
         for name, content in files:
@@ -103,11 +107,11 @@ class LocalFiles:
 
     def create_folder(self, folder: str, files: Mapping[str, bytes]) -> None:
         """Write the files to a temporary folder, and rename that."""
-        self._create_base()
+        self.create_base()
         self._delete_leftovers()
         target = self.base / folder
         temporary = self.base / f".tmp-{folder.replace('/', '-')}-{uuid4().hex}"
-        temporary.mkdir()
+        temporary.mkdir(self.folder_mode())
         try:
             for name, content in files.items():
                 _write_durably(temporary / name, content)
@@ -130,17 +134,25 @@ class LocalFiles:
             with suppress(OSError):
                 (self.base / folder).parent.rmdir()
 
-    def _create_base(self) -> None:
+    def folder_mode(self) -> int:
+        """Return the permissions for a new folder: those of the checkpoints here, or else for the owner alone."""
+        for marker in chain(self.base.glob("[0-9]*/COMMITTED"), self.base.glob("[0-9]*/shard_*/COMMITTED")):
+            with suppress(FileNotFoundError):  # another process has pruned it
+                return marker.parent.stat().st_mode & 0o777 | 0o700
+        return 0o700
+
+    def create_base(self) -> None:
+        """Create the base for its owner alone, unless it exists."""
         if not self.base.is_dir():
             if self.base.exists():
                 raise NotADirectoryError(errno.ENOTDIR, "it is not a folder", str(self.base))
-            self.base.mkdir(parents=True, exist_ok=True)
+            self.base.mkdir(0o700, parents=True, exist_ok=True)
 
     def _delete_leftovers(self) -> None:
         """Delete the temporary folders that a crash has left."""
-        for path in self.base.glob(".*-*"):  # ".tmp-" was being written, and ".gone-" was being deleted
+        for path in self.base.glob(".*-*"):
             with suppress(OSError):
-                if not path.name.startswith((".tmp-", ".gone-")):
+                if not _TEMPORARY.fullmatch(path.name):
                     continue
                 age = SYSTEM_CLOCK.wall() - path.stat().st_mtime
                 if age > STALE:
@@ -150,7 +162,7 @@ class LocalFiles:
 
 
 def _write_durably(path: Path, content: bytes) -> None:
-    with path.open("wb") as file:
+    with open(path, "wb", opener=as_private_as_folder) as file:
         file.write(content)
         sync_file(file)
 

@@ -105,7 +105,7 @@ class SqliteStore(TransactionalStore):
         if str(self.path) == ":memory:":
             return None
         real = Path(os.path.realpath(self.path))
-        return FolderRecordStorage(real.with_name(f".{real.name}-record"), as_private_as=real)
+        return FolderRecordStorage(real.with_name(f".{real.name}-record"), lambda: _mode_of_record(real))
 
     def close(self) -> None:
         """Close the file."""
@@ -248,7 +248,7 @@ def _open_file(path: Path) -> sqlite3.Connection:
     Raises: StateError if the file is damaged or its format is too new; sqlite3.Error, UnicodeDecodeError, OSError.
     """
     if str(path) != ":memory:" and not path.exists():
-        _create_file(path)
+        _create_file(Path(os.path.realpath(path)))
     if path.is_file() and path.stat().st_size == 0:
         raise StateError(f"{path} is damaged: it is empty, which a store never is; {DAMAGE_REMEDY}", code="damaged")
     db = sqlite3.connect(path, timeout=lock_wait_ms(_WAIT_MS) / 1000, isolation_level=None, check_same_thread=False)
@@ -276,16 +276,30 @@ def _empty_wal(db: sqlite3.Connection) -> None:
     db.execute(f"PRAGMA busy_timeout = {lock_wait_ms(_WAIT_MS)}")
 
 
+def _mode_of_record(path: Path) -> int:
+    """Return the permissions for the folder of the record: only those who may read the store may enter it."""
+    with suppress(FileNotFoundError):
+        mode = path.stat().st_mode & 0o666
+        enter_if_readable = (mode & 0o444) >> 2  # each read bit, moved to the place of the execute bit
+        return 0o700 | mode | enter_if_readable
+    return 0o700
+
+
 def _create_file(path: Path) -> None:
-    """Create the file under another name first, so that a process killed meanwhile leaves no empty file at `path`."""
+    """Create the file under another name first, so that a process killed meanwhile leaves no empty file at `path`.
+
+    Only its owner can read it. SQLite gives the same permissions to its `-wal` and `-shm`.
+    """
     path.parent.mkdir(parents=True, exist_ok=True)
     new = path.with_name(f".{path.name}.{uuid4().hex}.new")
     try:
+        new.touch(0o600)
         with closing(sqlite3.connect(new, isolation_level=None)) as db:
             _create_tables(db)
         with suppress(FileExistsError):  # another process was faster
             os.link(new, path)
     except OSError:  # this filesystem has no links: create the file in place
+        path.touch(0o600)
         with closing(sqlite3.connect(path, timeout=lock_wait_ms(_WAIT_MS) / 1000, isolation_level=None)) as db:
             _create_tables(db)
     finally:
