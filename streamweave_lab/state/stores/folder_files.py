@@ -200,7 +200,7 @@ class RemoteFiles:
 
     def read(self, path: str) -> bytes | None:
         """Return the content of a file; None if there is none."""
-        with suppress(FileNotFoundError), _as_os_error():
+        with suppress(FileNotFoundError, NotADirectoryError), _as_os_error():
             return cast("bytes", self._files.cat_file(str(self._base / path)))
         return None
 

@@ -62,7 +62,7 @@ def test_shards_write_next_to_each_other_under_one_id(tmp_path: Path) -> None:
 
 def test_a_temporary_folder_left_by_a_crash_is_ignored_and_deleted_later(tmp_path: Path) -> None:
     store = FolderStore(tmp_path)
-    left = tmp_path / ".tmp-1-0123"
+    left = tmp_path / f".tmp-1-{32 * 'a'}"
     left.mkdir()
     (left / "metadata.json").write_text('{"id": 1')
     assert store.latest("flights") is None
@@ -76,7 +76,7 @@ def test_a_temporary_folder_left_by_a_crash_is_ignored_and_deleted_later(tmp_pat
 
 def test_a_temporary_folder_from_the_future_is_deleted_after_an_hour(tmp_path: Path) -> None:
     store, now = FolderStore(tmp_path), SYSTEM_CLOCK.wall()
-    left = tmp_path / ".tmp-9-abc"
+    left = tmp_path / f".tmp-9-{32 * 'a'}"
     left.mkdir()
     os.utime(left, (now + 9e5, now + 9e5))
     store.write(example("flights"))
