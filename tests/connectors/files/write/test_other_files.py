@@ -16,7 +16,7 @@ from streamweave_lab.connectors import ArrowFile, CSVFile, JSONLinesFile, Lines,
 from streamweave_lab.connectors.files.write import own_files
 from streamweave_lab.testing import Drive
 from tests.cluster.resuming.conftest import site  # noqa: F401 - a fixture
-from tests.cluster.resuming.words import ask, one_more
+from tests.cluster.resuming.words import ask, one_more, wait_until
 from tests.connectors.driven import kill
 from tests.connectors.files.write.test_starting_and_resuming_files import resumed, said, saved
 from tests.connectors.on_worker import OnWorker, numbered, through_failures
@@ -245,11 +245,13 @@ def test_parts_of_an_earlier_release_without_proof_stay_and_are_named(tmp_path):
 # --- What is proof ---
 
 
-@pytest.mark.parametrize("how", [{}, pytest.param({"shards": 2}, marks=pytest.mark.systems)])
-def test_the_records_of_an_earlier_run_with_a_store_prove_its_parts(folder, how):
+@pytest.mark.filterwarnings("ignore:.*begins anew")
+@pytest.mark.parametrize("shards", [0, pytest.param(2, marks=pytest.mark.systems)])
+def test_the_records_of_an_earlier_run_with_a_store_prove_its_parts(folder, site, shards):  # noqa: F811 - the fixture
     def run(rows, **settings):
-        graph = sw.Graph("g", sw.Replay("numbers", rows) >> folder.sink(max_bytes=10, **settings))
-        graph.run_to_end(store=sw.SqliteStore(folder.path.with_name(f"{len(rows)}.db")), **how)
+        path = sw.Replay("numbers", rows) >> sw.Reduce("newest", lambda _, row: row, initial=None, key="n")
+        started = site.start(sw.Graph("g", path >> folder.sink(max_bytes=10, **settings)), shards, resume=False)
+        wait_until(lambda: started.settled)
 
     run(numbered(9))
     forget_notes(folder)
