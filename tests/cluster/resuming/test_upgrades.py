@@ -20,6 +20,7 @@ from streamweave_lab.cluster.shard.writer import StaleShardError
 from streamweave_lab.connectors import JSONLinesFile
 from streamweave_lab.errors import RunFailedError, StateError
 from tests.cluster.resuming.words import Site, ask, said, wait_until
+from tests.connectors.on_worker import OnWorker
 
 
 def everything():
@@ -87,7 +88,7 @@ def test_a_checkpoint_of_a_folder_resumes_on_workers(site):
 def test_a_start_that_fails_changes_nothing_and_the_old_version_resumes(site):
     site.shift(site.graph(remembering()), 2)
     before = site.stored()
-    (site.folder / "other.shard-1.jsonl").write_text("precious\n")
+    OnWorker(JSONLinesFile("other", site.folder / "other.jsonl").on_shard(1)).commit(["precious"])
     in_the_way = site.graph(remembering(), sink=JSONLinesFile("other", site.folder / "other.jsonl"))
     for graph, shards, error, why in [
         (site.graph(remembering(2, "migrate")), 2, StateError, "migrate failed.*not w3"),
