@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import errno
 import gzip
 import json
+import os
 import shutil
 from collections.abc import Iterable
 from contextlib import closing
@@ -16,6 +18,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from streamweave_lab.connectors import JSONLinesFile
+from streamweave_lab.connectors.files.write.growing_file import check_free
 from tests.connectors.driven import DrivenSink
 from tests.examples import examples
 from tests.messages import wording
@@ -223,6 +226,22 @@ def test_a_new_file_begins_when_one_has_its_age(folder: Path) -> None:
         disk.drive.sleep(25)
     disk.drive.finish()
     assert [len(path.read_text().splitlines()) for path in sorted(disk.folder.glob("[!.]*"))] == [3, 2]
+
+
+def test_a_disk_that_fails_at_the_end_leaves_no_rotated_file_open(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    disk = Disk(folder, max_bytes=1)
+    disk.write(range(4))
+
+    def fail(_: int) -> None:
+        raise OSError(errno.EIO, "Input/output error")
+
+    monkeypatch.setattr(os, "fsync", fail)
+    with pytest.raises(OSError, match="is not on the disk"):
+        disk.close()
+    for file in disk.folder.glob("rows*"):
+        check_free(file, "another sink")  # an open file would still have its lock
 
 
 def test_a_run_that_begins_anew_replaces_all_files_of_the_one_before(folder: Path) -> None:

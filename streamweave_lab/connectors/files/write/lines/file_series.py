@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack
 from functools import partial
 from io import BytesIO
 from pathlib import Path
@@ -286,11 +287,11 @@ class FileSeries:
         self.file.make_durable()
 
     def close(self) -> None:
-        """Make everything durable, and close the files."""
-        try:
-            self._close_old_files()
-        finally:
-            self.file.close()
+        """Make everything durable, and close the files. An error of one leaves no other open."""
+        with self._old_files_lock, ExitStack() as files:
+            files.callback(self.file.close)
+            while self._old_files:
+                files.callback(self._old_files.pop().close)
 
     def _close_old_files(self) -> None:
         with self._old_files_lock:

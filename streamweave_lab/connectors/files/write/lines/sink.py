@@ -155,8 +155,8 @@ class JSONLinesFile(FileSink):
         entries = Record(path).entries
         rotated = [entry["before"] for entry in entries if entry["own"]]
         rotated_by_size = grouped((mark["bytes"], mark) for mark in rotated)
-        for file in files_by_shard(path) if rotated else ():
-            if 0 < number_of(path, file) < entries[0]["part"] + len(rotated):
+        for file in files_by_shard(path):
+            if rotated and 0 < number_of(path, file) < entries[0]["part"] + len(rotated):
                 marks += [(file, mark) for mark in rotated_by_size.get(file.stat().st_size, ())]
         return {file for file, mark in marks if has_mark(file, mark)}
 
