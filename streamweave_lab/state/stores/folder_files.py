@@ -13,6 +13,7 @@ import errno
 import os
 import re
 import shutil
+import sys
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from itertools import chain
@@ -136,6 +137,9 @@ class LocalFiles:
 
     def folder_mode(self) -> int:
         """Return the permissions for a new folder: those of the checkpoints here, or else for the owner alone."""
+        base = self.base.stat()
+        if sys.platform != "win32" and base.st_uid != os.geteuid() and not base.st_mode & 0o077:
+            return 0o755  # root adds to a service's store, whose user must read that; the base keeps all others out
         for marker in chain(self.base.glob("[0-9]*/COMMITTED"), self.base.glob("[0-9]*/shard_*/COMMITTED")):
             with suppress(FileNotFoundError):  # another process has pruned it
                 return marker.parent.stat().st_mode & 0o777 | 0o700

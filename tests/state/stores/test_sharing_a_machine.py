@@ -73,3 +73,13 @@ def test_a_store_that_others_could_read_stays_so(tmp_path, make):
         store.write(example("flights"))
         store.record_shelf().append("entries", b"an item")
         assert {path.stat().st_mode & 0o077 for path in tmp_path.rglob("*")} == {0o050, 0o040}
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can write into the private folder of another user")
+def test_a_service_can_read_what_root_adds_to_its_store(tmp_path):
+    store = sw.FolderStore(base := tmp_path / "checkpoints")
+    store.write(example("flights"))
+    os.chown(base, 12345, 12345)
+    store.write(example("flights"))
+    assert "COMMITTED" in readable(base / "2")
+    assert (readable(tmp_path) & {"checkpoints", "1", "2"}) == {"2"}
