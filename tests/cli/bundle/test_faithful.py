@@ -83,7 +83,7 @@ def test_both_installers_ask_for_a_key_that_a_library_has_read(tmp_path):
         assert "LABELS_API_KEY" in installer
         assert "SHOP_MODE" not in installer
         assert KEY not in all_text(tmp_path / kind)
-    pod = yaml.safe_load(next(tmp_path.rglob("statefulset.yaml")).read_text())["spec"]["template"]["spec"]
+    pod = yaml.safe_load(next(tmp_path.rglob("job.yaml")).read_text())["spec"]["template"]["spec"]
     [home] = [each["value"] for each in pod["containers"][0]["env"] if each["name"] == "HOME"]
     assert f"HOME={home} " in (tmp_path / "shop" / "Dockerfile").read_text()
 
