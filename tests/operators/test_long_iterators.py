@@ -157,3 +157,18 @@ def test_a_generator_waits_for_a_slow_node_also_after_a_restart_and_the_end_clos
     assert 0 < endless.made < 20_000
     assert (status.state, endless.closed) == ("stopped", 1)
     assert status.node("flat").dropped == 2  # the refused item, and the unfinished one
+
+
+def test_a_step_through_an_endless_generator_ends_at_a_full_take():
+    async def main():
+        path = (
+            sw.Replay("starts", [5]) >> sw.FlatMap("up", count, stream=True) >> sw.Take("few", 3) >> sw.Collect("all")
+        )
+        run = sw.Graph("g", path).start()
+        await run.pause()
+        await run.step(1)
+        await run.drain()
+        return run
+
+    run = run_virtual(main())
+    assert (run.failure, run["all"].items) == (None, [5, 6, 7])

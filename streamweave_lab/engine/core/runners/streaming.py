@@ -24,7 +24,8 @@ class StreamingRunner(NodeRunner):
 
     def _is_wanted(self) -> bool:
         """Return whether the results can still reach an end of the graph. The node's port `error` does not count."""
-        reached = {channel.receiver for channel in self.outs["out"]}
+        # A port also sends to its listeners, such as a tap or a step. They are not in `out_channels`.
+        reached = {channel.receiver for channel in self.outs["out"] if channel in self.out_channels}
         for runner in self.core.runners:  # senders come before their receivers
             if runner.index in reached and not runner.needs_no_more:
                 if not runner.out_channels:
