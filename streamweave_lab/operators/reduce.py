@@ -245,6 +245,8 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, SendsRunningResul
                             break
                 elif type(value) in SCALARS:
                     last_scalar_type = type(value)
+                elif value is NotImplemented:
+                    self._refuse_not_implemented(key, previous, item)
                 else:
                     value = copy_of(value)
                     if isinstance(value, tuple) and not hasattr(value, "__dict__"):  # such as a named tuple
@@ -275,6 +277,8 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, SendsRunningResul
                     if type(value) is not last_scalar_type:
                         if type(value) in SCALARS:
                             last_scalar_type = type(value)
+                        elif value is NotImplemented:
+                            self._refuse_not_implemented(key, previous, item)
                         else:
                             value = self._sent_copies.of(value)
                     out.append(value)
@@ -283,6 +287,14 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, SendsRunningResul
                     failed.append((len(out) + len(failed), error))
             else:
                 return out, failed
+
+    def _refuse_not_implemented(self, key: Any, previous: Any, item: Any) -> None:
+        """Give a key its value back, and raise the TypeError that a method such as `int.__add__` leaves to `+`."""
+        self._values[key] = previous
+        raise TypeError(
+            f"the function of {self.name} returned NotImplemented for the types {type(previous).__name__} and "
+            f"{type(item).__name__}; in the place of a method such as int.__add__, give operator.add or a lambda"
+        )
 
     def _next_rows(
         self, maker: RowMaker, key_of: Callable[[Any], Any], items: Iterator[Any]

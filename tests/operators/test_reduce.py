@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+import streamweave_lab as sw
 from streamweave_lab import Reduce
 from streamweave_lab.errors import GraphError
 from streamweave_lab.testing import Drive
@@ -116,3 +117,14 @@ def test_the_last_values_are_those_of_a_plain_loop_however_batches_are_cut(batch
     for batch in batches:
         drive.batch(batch)
     assert dict(drive.out["out"]) == Counter(word for batch in batches for word in batch)
+
+
+@pytest.mark.parametrize(("f", "initial", "good"), [(int.__add__, 0, 1), (set.__or__, set(), {1})])
+def test_an_item_for_which_the_function_returns_not_implemented_is_refused(f, initial, good) -> None:
+    total = sw.Reduce("total", f, initial=initial)
+    path = sw.Replay("items", [good, 0.5, good]) >> total >> sw.Collect("all")
+    run = sw.Graph("g", path, total.error >> sw.Collect("bad")).run_to_end()
+    assert run["all"].items == [good, f(good, good)]
+    (failure,) = run["bad"].items
+    assert (failure.item, type(failure.error)) == (0.5, TypeError)
+    assert "operator.add" in str(failure.error)
