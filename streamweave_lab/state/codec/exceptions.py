@@ -119,6 +119,7 @@ def _is_simple(cls: type) -> bool:
     return is_always_there or (cls.__str__ is BaseException.__str__ and "<locals>" not in cls.__qualname__)
 
 
+@lru_cache(maxsize=1024)
 def _builtin_base(cls: type) -> Any:
     """Return the exception of Python itself that `cls` derives from. Its methods work for every subclass."""
     return next(base for base in cls.__mro__ if getattr(builtins, base.__name__, None) is base)
