@@ -1,0 +1,146 @@
+"""The Python blocks of the manual, and a way to get each graph that they build before the example runs it."""
+
+import ast
+import asyncio
+import re
+import sys
+import tempfile
+from contextlib import contextmanager
+from itertools import count
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+import streamweave_lab as sw
+
+ROOT = Path(__file__).parents[2]
+_BLOCK = re.compile(r"^( *)```(python3?|py|pycon|ipython3?)\n(.*?)^\1```", re.DOTALL | re.MULTILINE)
+_MAKERS = ("__init__", "from_mermaid", "extended")
+"""The methods of Graph by which an example gets a graph."""
+
+
+class Block(NamedTuple):
+    page: str
+    number: int
+    """Its place among the Python blocks of the page, from 1."""
+    code: str
+    is_excerpt: bool
+    """Whether it is marked `py`, which says that it does not run as it stands."""
+
+    def __str__(self):
+        return f"{self.page.removeprefix('docs/')}:{self.number}"
+
+    @property
+    def names_a_graph_maker(self):
+        words = {getattr(node, "attr", None) or getattr(node, "id", None) for node in ast.walk(ast.parse(self.code))}
+        return not words.isdisjoint({"Graph", *_MAKERS[1:]})
+
+    def with_those_before(self):
+        """Return the blocks to run for this one, from the last that imports the package anew."""
+        if self.is_excerpt or self.page.endswith("recipes.md"):
+            return [self]
+        blocks = [each for each in blocks_of(self.page)[: self.number] if not each.is_excerpt]
+        first = max((n for n, each in enumerate(blocks) if "import streamweave_lab as sw" in each.code), default=0)
+        return blocks[first:]
+
+
+def blocks_of(page):
+    found = _BLOCK.findall((ROOT / page).read_text(encoding="utf-8"))
+    return [
+        Block(page, number, re.sub(rf"(?m)^{indent}", "", code), language == "py")
+        for number, (indent, language, code) in enumerate(found, 1)
+    ]
+
+
+PAGES = ["README.md", *sorted(path.relative_to(ROOT).as_posix() for path in (ROOT / "docs").rglob("*.md"))]
+BLOCKS = [block for page in PAGES for block in blocks_of(page)]
+
+
+class _BuiltError(BaseException):
+    """Ends an example that has built the wanted graph."""
+
+
+def build(block, wanted, names, replacements):
+    """Run a block until it has built its graph number `wanted`, from 0, and return that; None if it has no more.
+
+    `names` gets the variables of the block. `replacements` are made in its text. Its temporary folders stay.
+    """
+    *before, _ = block.with_those_before()
+    names["sw"] = sw
+    with _lasting_folders(), _without_checks():
+        for each in before:
+            _run(each.code, each.page, names)
+        code = block.code
+        for old, new in replacements.items():
+            assert old in code, f"{block} has no {old!r} any more"
+            code = code.replace(old, new)
+        try:
+            with _ending_at_graph(wanted, block.page):
+                _run(code, block.page, names)
+        except _BuiltError as built:
+            return built.args[0]
+    return None
+
+
+def _run(code, page, names):
+    compiled = compile(code, page, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
+
+    async def in_a_notebook():
+        exec(compiled, names)
+        await names["run"].stop()
+
+    if page == "README.md":  # it starts a run without awaiting anything
+        asyncio.run(in_a_notebook())
+    elif awaiting := eval(compiled, names):
+        asyncio.run(awaiting)
+
+
+@contextmanager
+def _ending_at_graph(wanted, page):
+    """Count the graphs that the page itself makes, and not those of the functions that it calls."""
+    numbers, make = count(), sw.Graph.__init__
+
+    def made(graph, *paths, **options):
+        make(graph, *paths, **options)
+        frame, called = sys._getframe(1), "__init__"
+        while frame is not None and frame.f_code.co_filename != page:
+            frame, called = frame.f_back, frame.f_code.co_name
+        if frame is not None and called in _MAKERS and next(numbers) == wanted:
+            raise _BuiltError(graph)
+
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        monkeypatch.setattr(sw.Graph, "__init__", made)
+        yield
+
+
+@contextmanager
+def _without_checks():
+    """Skip the slow checks of `sw.testing`. The tests that run each page as it stands have them."""
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        for name in ("check_source", "check_destination", "check_store"):
+            monkeypatch.setattr(sw.testing, name, lambda *_, **__: None)
+        yield
+
+
+@contextmanager
+def _lasting_folders():
+    numbers = count()
+
+    class Folder:
+        def __init__(self, *_, **__):
+            self.name = str(Path(f"folder{next(numbers)}").resolve())
+            Path(self.name).mkdir()
+
+        def __enter__(self):
+            return self.name
+
+        def cleanup(self, *_):
+            pass
+
+        __exit__ = cleanup
+
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        monkeypatch.setattr(tempfile, "TemporaryDirectory", Folder)
+        monkeypatch.setattr(tempfile, "mkdtemp", lambda *_, **__: Folder().name)
+        yield
