@@ -26,7 +26,7 @@ __all__ = ["kafka"]
 
 pytestmark = pytest.mark.filterwarnings("ignore::RuntimeWarning")  # some examples show a loss; losses are compared
 
-IN_THE_FIRST_SUITE = ("explore/recipes.md:1", "explore/recipes.md:6", "explore/connectors/formats.md:1")
+IN_THE_FIRST_SUITE = ("explore/recipes.md:1",)
 WITH_GRAPHS = [block for block in BLOCKS if block.names_a_graph_maker]
 _CHOSEN_BY_SERVERS = re.compile(r"127\.0\.0\.1:\d+|topic-\d+|(?<=headers={}, time=)[\d.]+")
 """A port, the name of a new topic, and the time at which a message of MQTT has arrived."""
