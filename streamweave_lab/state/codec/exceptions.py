@@ -104,7 +104,8 @@ def _parts_of(error: BaseException) -> tuple[Any, dict[str, Any]]:
     if isinstance(error, ValidationError):  # it has neither. Its inputs are left out: the text has only their ends
         problems = [(each["type"], each["msg"], each["loc"]) for each in error.errors(include_context=False)]
         return (error.title, problems), dict(vars(error))
-    _, args, *attributes = _builtin_base(type(error)).__reduce__(error)
+    cls: type = type(error)
+    _, args, *attributes = _builtin_base(cls).__reduce__(error)
     return args, dict(*attributes)
 
 
@@ -113,7 +114,7 @@ def _is_in(text: str, part: Any) -> bool:
     return type(part) in _NUMBERS or str(part) in text or repr(part) in text
 
 
-def _is_simple(cls: type) -> bool:
+def _is_simple(cls: Any) -> bool:
     """Return whether the text of such an exception can be had from its parts, even if a user's class is gone."""
     is_always_there = _builtin_base(cls) is cls or cls.__module__ == StreamweaveError.__module__
     return is_always_there or (cls.__str__ is BaseException.__str__ and "<locals>" not in cls.__qualname__)
@@ -180,7 +181,8 @@ def newest_class(module: str, qualname: str) -> type | None:
 
 
 def _subclasses(cls: type) -> Iterator[type]:
-    for each in type.__subclasses__(cls):
+    children: list[type] = type.__subclasses__(cls)
+    for each in children:
         if _STAND_IN_TEXT not in vars(each):
             yield each
             yield from _subclasses(each)
