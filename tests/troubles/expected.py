@@ -30,6 +30,8 @@ def _expect(may: str = "", **must: int) -> Expected:
 
 _HELD_UP = "Backpressure LagGrows FrontierStuck CheckpointTooOld"
 """What follows if items or barriers cannot pass."""
+_WITHOUT_STORE = ("failing checkpoints", "a full disk")
+"""On shards these also stop event time, because items and watermarks pass between shards through the store."""
 
 EXPECTED = {
     "late items": _expect(ItemsLate=2, HeavyLoss=14),
@@ -102,6 +104,8 @@ def mistakes(trial: Trial, firing: Firing) -> Iterator[str]:
         elif gap := sorted(set(range(first, last + 1)).difference(minutes)):
             yield f"{alert} does not fire in the minutes {gap}"
     allowed = {*expected.must, *expected.may.split()}
+    if trial.case.on_shards and cause.name in _WITHOUT_STORE:
+        allowed.add("FrontierStuck")
     if trial.case.restarts and "CheckpointTooOld" in allowed:
         allowed.add("EndedBadly")  # a run that cannot take a checkpoint cannot be suspended
     for alert, minutes in firing.items():

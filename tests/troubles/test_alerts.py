@@ -6,6 +6,7 @@ from collections import defaultdict
 import pytest
 
 from streamweave_lab.ops.deploy.alerts import rules
+from streamweave_lab.status.diagnosis.causes import frontier
 from tests.troubles.causes import CAUSES
 from tests.troubles.evaluator import firing_in
 from tests.troubles.expected import EXPECTED, mistakes
@@ -38,6 +39,19 @@ def test_some_troubles_fire_their_alerts_for_as_long_as_they_last_and_healthy_ru
 @pytest.mark.parametrize("cause", CAUSES)
 def test_a_cause_fires_its_alerts_and_no_others_in_every_service(cause: str) -> None:
     assert wrong_in([case for case in cases() if case.cause == cause]) == []
+
+
+@pytest.mark.systems
+def test_event_time_really_stands_on_shards_without_their_store_and_the_explanation_blames_the_store() -> None:
+    trial = Case("failing checkpoints", "sensors", on_shards=True).run(mends=False)
+    early, late = trial.scrapes[20].status, trial.worst.status
+    assert early is not None
+    assert late is not None
+    assert late.node("boilers").sent > early.node("boilers").sent
+    assert (late.frontier, late.node("means").sent) == (early.frontier, early.node("means").sent)
+    explained = frontier(late)
+    assert explained.facts["cause"] == "store away"
+    assert "because most shards cannot commit to the store" in explained.sentence
 
 
 def test_every_trouble_has_an_alert_and_every_alert_a_trouble() -> None:

@@ -36,8 +36,9 @@ groups:
             and streamweave_progress_frontier offset 10m
             unless node:streamweave_progress_stands_for_seconds:falling
 
-      # The highest frontier among the sources that have brought nothing new for 10 minutes. A source is a node that
-      # receives no items.
+      # The highest frontier among the sources whose frontier has stood for 10 minutes. A source is a node that receives
+      # no items. Mostly it is silent. But a shard without a split takes its watermark from the store, so on shards it
+      # also stands while the store is away, as do the nodes behind an exchange.
       - record: graph:streamweave_silent_source_frontier:max
         expr: |
           max by (job, instance, graph_id) (
@@ -333,10 +334,10 @@ groups:
 
       - alert: StreamweaveFrontierStuck
         # In a quiet graph, and behind a window of an hour, it is normal that a frontier does not move. So this fires
-        # only for five kinds of nodes: one that keeps its senders waiting; one that waits for a silent source while
-        # other sources bring newer items; a source whose splits wait for a quiet one; a source whose items all have
-        # one time, unless that may be a date or an hour; and one that has never had a frontier, although there are
-        # event times.
+        # only for five kinds of nodes: one that keeps its senders waiting; one that waits for a source whose
+        # frontier stands, while newer items come in; a source whose splits wait for a quiet one; a source whose items
+        # all have one time, unless that may be a date or an hour; and one that has never had a frontier, although there
+        # are event times.
         expr: |
           (
               node:streamweave_progress_frontier:standing
@@ -392,8 +393,8 @@ groups:
           summary: "The frontier of {{ $labels.node_id }} in {{ $labels.graph_id }} stands still"
           description: >-
             No event time has been completed there for minutes, although there are items. Either an input has no
-            watermark, or some work does not end; run.explain() says which. If a source is often silent, give it
-            idle_after=.
+            watermark, some work does not end, or shards cannot reach their store; run.explain() says which. If a
+            source is often silent, give it idle_after=.
 
       - alert: StreamweaveTimeInFuture
         expr: streamweave_progress_standstill_info{cause="time in the future"}

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from streamweave_lab.showing import duration, how_many, instant
-from streamweave_lab.status.condition import Condition
+from streamweave_lab.status.condition import Condition, reasons_of
 from streamweave_lab.status.diagnosis.standstill import makes_watermarks
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 from streamweave_lab.status.lag import falls_behind
@@ -237,6 +237,8 @@ def _explain_step(status: Status, node: NodeStatus) -> Condition:
     queued = {edge.name: edge.queued for edge in status.edges if edge.queued and edge.receiver == node.name}
     waiting = how_many(sum(queued.values()), "item")
     facts = {"node": node.name, "state": node.state, "held": node.held, "queued": queued}
+    if queued and status.cluster is not None and (lost := reasons_of(status, "lost_store")):
+        return Condition("store away", f"{node.name} has yet to get {waiting}, because {lost[0].text}", facts)
     if node.held:
         queue_clause = f"; {waiting} waiting before it" if queued else ""
         held_items = how_many(node.held, "item")
