@@ -15,8 +15,8 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import cache
 from types import FrameType
 from typing import TYPE_CHECKING
@@ -66,6 +66,8 @@ class EarlySignals:
         self._is_handed_over = False
         self.listener: Callable[[int], None] | None = None
         """If this is set, the watcher thread passes each signal to it, instead of ending the process."""
+        self._loop_wakeup: socket.socket | None = None
+        """The socket on which an event loop expects the numbers of signals, if it has one."""
 
     @property
     def runs_a_graph(self) -> bool:
@@ -107,6 +109,24 @@ class EarlySignals:
         self._deferred = []
         return deferred
 
+    @contextmanager
+    def sharing_with_loop(self) -> Iterator[None]:
+        """Let the watcher thread hear of signals in this block, and pass them on to the running event loop.
+
+        Python writes signals to one socket only. uvloop and the loop of Windows put theirs in the place of ours.
+        """
+        import socket
+
+        former = signal.set_wakeup_fd(self._wakeup.fileno(), warn_on_full_buffer=False)
+        if former not in (-1, self._wakeup.fileno()):
+            self._loop_wakeup = socket.socket(fileno=socket.dup(former))
+        try:
+            yield
+        finally:
+            if self._loop_wakeup is not None:
+                signal.set_wakeup_fd(former, warn_on_full_buffer=False)
+                self._loop_wakeup.close()
+
     def _on_signal(self, number: int, _: FrameType | None) -> None:
         """Defer a signal or end the command. This is the signal handler, so it runs on the main thread."""
         if self._is_handed_over:
@@ -140,6 +160,9 @@ class EarlySignals:
         """Run the watcher thread: read each signal's number, and end the process if the main thread does not."""
         while arrived := reading.recv(1):
             number = arrived[0]
+            if self._loop_wakeup is not None:
+                with suppress(OSError):  # it is full, or closed
+                    self._loop_wakeup.send(arrived)
             if self.listener is not None:
                 self.listener(number)
                 continue

@@ -21,7 +21,7 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from math import inf
 from typing import Any
 
@@ -102,7 +102,8 @@ class LastResort:
             EARLY.listener = self.note_signal
             threading.Thread(target=self._watch, name="last resort", daemon=True).start()
         try:
-            yield
+            with EARLY.sharing_with_loop() if EARLY.runs_a_graph else nullcontext():
+                yield
         finally:
             self._cleaned_up_at = SYSTEM_CLOCK.now()
 
