@@ -94,7 +94,7 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
     "test_each_source_is_raised_by_what_its_own_items_need": (MergeOrder("tens"), MergeOrder("same")),
     "test_by_arrival_one_warning_says_that_items_came_before_their_row": (Warned("named", "data.row_after_item"),),
     # Items of several shards meet before a node that goes by their order.
-    "test_a_graph_on_shards_reads_what_it_reads_on_one_loop": (Warned("totals"),),
+    "test_a_graph_on_shards_reads_what_it_reads_on_one_loop": (Warned("total"),),
     "test_a_result_of_another_run_is_found_as_an_item_and_as_a_row": (Warned("last"),),
     "test_a_node_that_counts_each_total_is_named_unless_that_is_meant": (Warned("it"),),
     "test_the_remedy_for_a_ranking_gives_each_player_one_place": (Warned("best"),),

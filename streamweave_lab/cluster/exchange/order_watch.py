@@ -16,6 +16,8 @@ from streamweave_lab.operators.windows.late_rule import LateRule
 
 _MOST_KEYS = 20_000
 """How many keys one watch remembers."""
+_SAMPLE = 16
+"""How many items of a batch show whether each item is its own key."""
 
 
 class OrderRisk(NamedTuple):
@@ -61,6 +63,8 @@ class OrderWatch:
             self._reads_keys = is_by_time  # old times do not come again, but old keys do
         if self.risk.is_certain or type(items) is not list or not self._reads_keys or not (key or is_by_time):
             return self.risk.is_certain or len(self._senders) > 1
+        if key and not times and _are_their_keys(items[:_SAMPLE], key):
+            return False
         periods = map(period, times) if period and times else repeat(None)
         for sender, item, when, rank in zip(cycle(senders), items, periods, ranks or repeat(None), strict=False):
             try:  # `suppress` would double the time of this loop
@@ -82,3 +86,11 @@ class OrderWatch:
         """Return whether a node that has had enough items, such as a Take, may have got others from these senders."""
         takes_any_item = self.risk.key is None and self.risk.period is None
         return takes_any_item and bool(self._senders) and not self._senders.issuperset(unread)
+
+
+def _are_their_keys(items: list[Any], key: Callable[[Any], Any]) -> bool:
+    """Return whether each item equals its key, as in a word count. The order of equal items changes nothing."""
+    try:
+        return all(key(item) == item for item in items)
+    except user_failure():
+        return False

@@ -116,7 +116,7 @@ def _risks_of_items(plan: SpreadPlan, inputs: dict[str, list[EdgePlan]], node: N
         seen.add(state)
         key = None if port.name == "error" else way.key if port.name == "late" else _key_before(facts, way.key)
         if _divides(plan, sender):
-            if exchange and not _keeps_together(sender, way.key, key) and _has_an_order(sender, node):
+            if exchange and not _keeps_together(sender, way.key, key) and not facts.is_live:
                 risk = _risk(plan.graph, node, sender, exchange)
                 yield risk._replace(is_foreseen=False) if _has_name_of_key(sender, way.key) else risk
             exchange = None
@@ -169,16 +169,6 @@ def _has_name_of_key(divider: Node, key: _Key) -> bool:
     if facts_of(divider).passes_fields or not isinstance(key, frozenset):
         return False
     return any(key.issuperset(each) for each in (*names, ("key",)) if each and divider.inputs)
-
-
-def _has_an_order(divider: Node, node: Node) -> bool:
-    """Return whether one loop gives the items of a divided node or source an order that `node` may rely on."""
-    if not isinstance(divider, Source):
-        return True
-    facts = facts_of(node)
-    # The user's fold may only count, as in a word count. With time= the user has said that the files have an order.
-    may_only_count = facts.by_arrival is None and facts.aggregates is not None and divider.time is None
-    return not (facts_of(divider).is_live or may_only_count)
 
 
 def _takes_in_all_items(facts: Facts) -> bool:

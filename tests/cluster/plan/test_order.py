@@ -180,9 +180,11 @@ def test_a_table_that_replaces_rows_warns_unless_it_has_the_last_ones(folder, tm
     assert (is_right, warned) == (is_sorted, [] if is_sorted else ["it"])
 
 
-def test_without_event_times_a_word_count_does_not_warn_but_latest_does(folder):
-    counts = sw.Reduce("it", lambda last, row: {"k": row["k"], "n": last["n"] + 1}, initial={"n": 0}, key="k")
-    check(job(folder, counts, latest(), time=None))
+def test_without_event_times_a_word_count_does_not_warn_but_other_folds_and_latest_do(folder):
+    counts = sw.Reduce("it", lambda n, _: n + 1, initial=0, key=str)
+    check(job(folder, sw.Map("word", lambda row: row["k"]), counts, time=None), suspected=["it"])
+    smoothed = sw.Reduce("it", lambda mean, row: (mean + row["t"]) / 2, initial=0, key="k")
+    check(job(folder, smoothed, time=None), "it")
     check(graph := job(folder, latest(), time=None), "out")
     assert "give rows a time=" in graph.plan().advice()["out"]
 
