@@ -120,6 +120,7 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
     "test_the_traceback_of_a_failure_still_shows_where_it_was_raised_and_with_what": (Refused("refused"),),
     "test_an_item_that_is_changed_after_it_was_sent_warns_and_is_copied_from_then_on": (Refused("kept"),),
     "test_items_and_constants_without_eq_still_equal_themselves_in_results": (Refused("kept"),),
+    "test_an_item_that_has_not_changed_or_cannot_be_copied_comes_itself": (Refused("f"), Refused("out")),
     "test_a_growing_value_warns_a_script_once_and_folds_stay_exact": _VALUE_OR_RESULTS,
     "test_a_part_that_cannot_be_copied_warns_a_script_once": _VALUE_OR_RESULTS,
     "test_each_result_has_the_value_of_its_moment": _VALUE_OR_RESULTS,
