@@ -114,13 +114,13 @@ def _risks_of_items(plan: SpreadPlan, inputs: dict[str, list[EdgePlan]], node: N
         if state in seen or (exchange and exchange.is_sorted and exchange.key is None):
             continue
         seen.add(state)
-        key = None if port.name == "error" else way.key if port.name == "late" else _key_before(facts, way.key)
+        is_result = port.name not in ("error", "late")
+        key = _key_before(facts, way.key) if is_result else {"late": way.key, "error": None}[port.name]
         if _divides(plan, sender):
             if exchange and not _keeps_together(sender, way.key, key) and not facts.is_live:
                 risk = _risk(plan.graph, node, sender, exchange)
                 yield risk._replace(is_foreseen=False) if _has_name_of_key(sender, way.key) else risk
             exchange = None
-        is_result = port.name not in ("error", "late")
         if not (is_result and _takes_in_all_items(facts)):
             is_sorted = way.is_sorted or (is_result and facts.sorts and _has_times(plan.graph, sender))
             ways += [_Way(each, key, is_sorted, exchange) for each in inputs.get(sender.name, ())]
@@ -182,7 +182,7 @@ def _has_times(graph: Graph, node: Node) -> bool:
 
 def _risk(graph: Graph, node: Node, divider: Node, exchange: _Way) -> OrderRisk:
     facts, key = facts_of(node), exchange.key
-    read_key = (picker(node, "key", sorted(key)) if key else None) if isinstance(key, frozenset) else key
+    read_key = picker(node, "key", sorted(key) or None) if isinstance(key, frozenset) else key
     risk = OrderRisk(node.name, exchange_name(exchange.plan.edge), _message(graph, node, divider), read_key)
     rule = late_rule_of(node)
     if exchange.is_sorted or (facts.sorts and facts.by_arrival is False):
