@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 STORED = Path(__file__).parent / "stored"
-NEWEST = "616e775"
+NEWEST = "c0e6805"
 
 FOLDER_MARK = b"<the folder of the job>"
 """Stands for the working directory in the stored journals of JSONLinesFile, which have absolute paths."""

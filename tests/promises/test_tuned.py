@@ -14,6 +14,8 @@ from tests.promises.write_sliding import TAKEN, row_of
 from tests.promises.write_tuned import CHANGED, DRAWN, TUNED_LAG, graph_of
 
 ALL = 2 * TAKEN
+CARRIES_NO_VALUES = "616e775"
+"""The checkpoints of this version do not say which values `configure` and `tune` have set."""
 
 
 @pytest.fixture(params=versions_with("tuned.tar.xz"))
@@ -52,6 +54,15 @@ def test_a_resume_with_the_stored_values_completes_the_windows_and_names_no_diff
 
 
 @pytest.mark.parametrize("name", PLACES)
+@pytest.mark.parametrize("store", sorted({*versions_with("tuned.tar.xz")} - {CARRIES_NO_VALUES}), indirect=True)
+def test_a_resume_keeps_the_changed_setting_and_the_tuning(store, name):
+    run = graph_of(name, ALL, ends=True).run_to_end(store=store, resume=True)
+    assert windows_of(run) == right_windows(CHANGED)
+    assert run.status().tunable["seconds"]["lag"] == TUNED_LAG
+
+
+@pytest.mark.parametrize("name", PLACES)
+@pytest.mark.parametrize("store", [CARRIES_NO_VALUES], indirect=True)
 def test_a_resume_with_the_values_of_the_code_uses_them_and_names_the_stored_ones(store, name):
     run = graph_of(name, ALL, ends=True).run_to_end(store=store, resume=True)
     assert run.status().node("valid").items_in == {"in": ALL - TAKEN}

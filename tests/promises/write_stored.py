@@ -7,9 +7,7 @@
 functions were. `names.json`, `commands.json` and `routes.json` describe what programs could use. `jobs.tar.xz` has the
 runs of `write_jobs`, for which `pg_dump` must be in the PATH, and `folders.tar.xz` those of `write_folders`.
 
-Then run `write_pieces`, `write_savepoint`, `write_savepoint_of_workers`, `write_record`, `write_starts`,
-`write_sliding`, `write_tuned`, `write_unfinished`, `write_streams`, `write_mqtt` and `write_web` in the same way, and
-set `NEWEST` in `stored.py`.
+Then run the other modules `write_*` of this folder in the same way, and set `NEWEST` in `stored.py`.
 """
 
 from __future__ import annotations
