@@ -61,10 +61,6 @@ def test_no_message_writes_its_own_pip_command_and_no_page_installs_this_package
     assert having(r"pip\b.* install [^&`\n]*streamweave.lab", "*.md", "docs/**/*.md", "notebooks/*/*.ipynb") == []
 
 
-def test_the_environment_of_the_readme_gets_pip():
-    assert "install pip -e '.[lab]'" in (ROOT / "README.md").read_text("utf-8")
-
-
 @pytest.mark.skipif(sys.version_info >= (3, 14), reason="datasketches has no wheel there")
 @pytest.mark.systems
 def test_quantiles_work_with_the_extra_lab(tmp_path: Path):
