@@ -24,6 +24,8 @@ from traceback import format_exception, format_tb
 from types import FunctionType, MemberDescriptorType, NoneType
 from typing import Any
 
+from streamweave_lab.config.masking import hide_undeclared
+
 # --- Values and errors: these functions never raise, and take no longer than the text they return needs ---
 
 LONGEST = 200
@@ -83,7 +85,14 @@ class Advice:
 
 
 def show_error(error: BaseException, limit: int = LONGEST_ERROR) -> str:
-    """Return the error's `repr`; for an OSError its type and `str` instead, which names the file."""
+    """Return the error's `repr`; for an OSError its type and `str` instead, which names the file.
+
+    Undeclared secrets are masked. `show` does not mask them, because sinks and fingerprints use its text too.
+    """
+    return hide_undeclared(_error_text(error, limit))
+
+
+def _error_text(error: BaseException, limit: int) -> str:
     if issubclass(type(error), Advice):
         return f"{type(error).__name__}: {show_text(error, limit)}"
     is_plain_os_error = issubclass(type(error), OSError) and type(error).__str__ is OSError.__str__
@@ -93,6 +102,11 @@ def show_error(error: BaseException, limit: int = LONGEST_ERROR) -> str:
 
 
 def show_traceback(error: BaseException) -> str:
+    """Return the traceback of an error and of its causes, with undeclared secrets masked."""
+    return hide_undeclared(traceback_text(error))
+
+
+def traceback_text(error: BaseException) -> str:
     """Return the traceback of an error and of its causes, as Python prints it."""
     chain = list(error_chain(error))
     if not any(_is_huge(each) for each in chain):
@@ -100,7 +114,7 @@ def show_traceback(error: BaseException) -> str:
             return _encodable("".join(format_exception(error)))
         except Exception:  # noqa: S110 - the last line returns a simpler form
             pass
-    return "\n".join(show_frames(each) + f"{show_error(each)}\n" for each in reversed(chain))
+    return "\n".join(show_frames(each) + f"{_error_text(each, LONGEST_ERROR)}\n" for each in reversed(chain))
 
 
 def show_frames(error: BaseException) -> str:

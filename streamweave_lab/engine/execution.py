@@ -269,7 +269,7 @@ class Execution:
         if isinstance(error, ConfigError | StateError | KeyboardInterrupt):
             raise error
         assert self.failure is not None  # noqa: S101 - `failed` has set it
-        raise self.failure from error
+        raise self.failure from self.failure.__cause__  # which has the secrets masked
 
     # --- While it runs ---
 

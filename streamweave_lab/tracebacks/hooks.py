@@ -1,7 +1,8 @@
 """Install the hooks that leave this package's frames out of tracebacks, in plain Python and in IPython.
 
 The package's `__init__` calls `shorten_tracebacks` once. Each hook wraps the function that was there before. Full
-tracebacks remain in Python's development mode (`-X dev`) and with IPython's `%xmode Verbose`.
+tracebacks remain in Python's development mode (`-X dev`) and with IPython's `%xmode Verbose`. The hooks also mask
+secrets in the tracebacks of this package's errors, where a line of code or a variable may show one.
 
 IPython's methods must be replaced, because its own two means do not suffice. `__tracebackhide__` never hides the frame
 that raised, and it would also hide the frames of this package's bugs. `_render_traceback_` is a method of the error,
@@ -11,12 +12,15 @@ which a plain ValueError lacks.
 from __future__ import annotations
 
 import sys
-from contextlib import suppress
+from contextlib import redirect_stderr, suppress
 from functools import cache, wraps
+from io import StringIO
 from types import TracebackType
 from typing import Any
 
-from streamweave_lab.errors import RunFailedError
+from streamweave_lab.config.masking import hide_undeclared
+from streamweave_lab.errors import RunFailedError, StreamweaveError
+from streamweave_lab.showing import error_chain, traceback_text
 from streamweave_lab.tracebacks.debugger import can_debug, debug, running_shell
 from streamweave_lab.tracebacks.frames import without_own_frames
 
@@ -28,6 +32,7 @@ def shorten_tracebacks() -> None:
         _hook_python()
     else:
         _hook_ipython_traceback(shell)
+        _hook_ipython_text(shell.InteractiveTB)
         _hook_ipython_debugger(shell)
 
 
@@ -35,7 +40,14 @@ def _hook_python() -> None:
     original = sys.excepthook
 
     def excepthook(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
-        original(kind, error, trace if sys.flags.dev_mode else _shortened(error, trace))
+        trace = trace if sys.flags.dev_mode else _shortened(error, trace)
+        text = traceback_text(error) if _involves_package(error) else ""
+        if hide_undeclared(text) == text:
+            original(kind, error, trace)  # on the terminal itself, for which it may choose colours
+            return
+        with redirect_stderr(StringIO()) as printed:
+            original(kind, error, trace)
+        sys.stderr.write(hide_undeclared(printed.getvalue()))
 
     sys.excepthook = excepthook
 
@@ -51,6 +63,22 @@ def _hook_ipython_traceback(shell: Any) -> None:
         return original(exc_tuple, *args, **options)
 
     shell.showtraceback = showtraceback
+
+
+def _hook_ipython_text(formatter: Any) -> None:
+    original = formatter.structured_traceback
+
+    @wraps(original)
+    def structured_traceback(*args: Any, **options: Any) -> Any:
+        parts = original(*args, **options)
+        return list(map(hide_undeclared, parts)) if any(map(_involves_package, args)) else parts
+
+    formatter.structured_traceback = structured_traceback
+
+
+def _involves_package(error: object) -> bool:
+    """Return whether this is an error of this package, or follows from one."""
+    return isinstance(error, BaseException) and any(isinstance(each, StreamweaveError) for each in error_chain(error))
 
 
 def _hook_ipython_debugger(shell: Any) -> None:

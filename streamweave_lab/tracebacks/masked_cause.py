@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 
-from streamweave_lab.showing import error_chain, show_error, show_text, show_traceback
+from streamweave_lab.showing import error_chain, show_error, show_text, traceback_text
 
 _LONGEST = 100_000
 _MAX_DEPTH = 20
@@ -18,7 +18,7 @@ _MAX_DEPTH = 20
 
 def masked_cause(error: BaseException, hide: Callable[[str], str]) -> BaseException:
     """Return `error`, or a copy for printing if `hide` finds a secret in its traceback."""
-    text = show_traceback(error)
+    text = traceback_text(error)
     return error if hide(text) == text else _copy(error, hide, _MAX_DEPTH)
 
 

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.actor import ACTING, NOBODY
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock, VirtualClock
+from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.core.failures.interrupts import callback_failure
 from streamweave_lab.engine.core.interfaces import NO_ITEM, ItemsRefused
@@ -46,7 +47,8 @@ def warn(message: str) -> None:
     """Show a warning on stderr. If warnings are turned into errors, show none: nothing could catch the error."""
     with suppress(RuntimeWarning):
         # No line of the user's program is to blame, and a line of ours would only distract.
-        warnings.warn_explicit(printable(message), RuntimeWarning, "streamweave_lab", 0, registry=_WARNED)
+        text = printable(hide_undeclared(message))
+        warnings.warn_explicit(text, RuntimeWarning, "streamweave_lab", 0, registry=_WARNED)
 
 
 class Observing:
@@ -216,13 +218,11 @@ class Events:
         actor = ACTING.get()
         if self.replaced_by and event in _END_EVENTS:
             message = f"{self.replaced_by}; {message}"
-        if self._secrets.any:
-            message = self._secrets.hide(message)
         entry = EventStatus(
             at=self._clock.wall(),
             event=event,
             level=level,
-            message=message,
+            message=self._secrets.hide(message),
             cause=cause,
             node=node,
             port=port,
@@ -231,7 +231,7 @@ class Events:
             suppressed=suppressed or None,
             traceback=traceback,
             by=None if actor is NOBODY else actor.who,
-            why=actor.why or None,
+            why=self._secrets.hide(actor.why) if actor.why else None,
             request_id=actor.request_id,
             dropped=dropped or None,
             code=code,

@@ -32,6 +32,7 @@ from streamweave_lab.graph.items.gc_pacing import collecting_less_often
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.showing import how_many, printable_line
+from streamweave_lab.tracebacks.masked_cause import masked_cause
 
 _MOST_JUMPS = 100_000
 """A graph whose timers go off so often without a new step, and not for a source that waits, is taken to be stuck."""
@@ -131,7 +132,8 @@ def _open(core: TracedCore, config: Config | None) -> None:
         raise
     except user_failure() as error:
         shown = core.recording.texts.error(error)
-        raise RunFailedError(core.graph.name, core.opening or "", None, error, error_shown=shown) from error
+        cause = masked_cause(error, core.recording.texts.secrets.hide)
+        raise RunFailedError(core.graph.name, core.opening or "", None, error, error_shown=shown) from cause
     for runner in core.recorded:
         runner.watch()
     core.open_sources()
