@@ -15,8 +15,9 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_by
 from streamweave_lab.engine.starting.calling_thread import _real_loop, _running_loop_set_aside
 from streamweave_lab.engine.timers import sleep_until
-from streamweave_lab.errors import user_failure
+from streamweave_lab.errors import CallTimeoutError, user_failure
 from streamweave_lab.operators.calls.pace import Pace
+from streamweave_lab.operators.values.originals import Original
 
 
 class BlockingCalls:
@@ -34,6 +35,7 @@ class BlockingCalls:
         node = self._node
         node.tell("trace.called", f"{node.name} has really called its function, for one item at a time.", "warning")
         for number in count(1):
+            original = Original(item) if node._attempts > 1 else None
             try:
                 with _running_loop_set_aside():
                     node.emit(node.out, self._runner.run(self._attempt(item)))
@@ -41,6 +43,8 @@ class BlockingCalls:
             except user_failure() as error:
                 wait = node._wait_after(error, number)
                 self._next = max(self._next, SYSTEM_CLOCK.now() + (wait_asked_by(error) or wait or 0.0))
+                if original:
+                    item = node._item_again(original, is_in_use=isinstance(error, CallTimeoutError))
                 if wait is None:
                     raise
 

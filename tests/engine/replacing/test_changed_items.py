@@ -73,7 +73,7 @@ def test_each_attempt_gets_the_item_as_it_came(kind, shards):
     assert (sorted(run["out"].items), data_warnings(run)) == ([0, 100, 200], [])
 
 
-@pytest.mark.parametrize("kind", ["Retry"])
+@pytest.mark.parametrize("kind", ["Call", "Retry"])
 def test_so_does_each_attempt_in_a_trace(kind):
     trace = graph_of(RETRYING[kind](failing_twice(convert)), orders()).trace()
     assert sorted(trace.results["out"]) == [0, 100, 200]
