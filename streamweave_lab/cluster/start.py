@@ -29,6 +29,7 @@ from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.core.snapshots.first_values import renew_for_shards
+from streamweave_lab.engine.core.snapshots.outer_state import OuterState
 from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.events.unseen_failures import show_failure_if_unseen
 from streamweave_lab.engine.loop_monitor import BEAT_SECONDS
@@ -94,6 +95,8 @@ def start_on_workers(
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))
     cell = copy_context()  # tells a kernel under which cell to print; only one thread at a time can enter it
     coordinator.events.observe(lambda event: cell.copy().run(show_order_warning, graph.name, event))
+    for name, message in OuterState(graph).inherited({} if resume else None):  # the workers have only copies
+        coordinator.events.add("data.state_inherited", message, level="warning", node=name)
     if line := carried.added_to(""):
         say_under_the_cell(graph.name, line)
     coordinator.events.observe(partial(_correct_what_is_kept, graph.name, [each for _, each, _ in carried.events()]))
