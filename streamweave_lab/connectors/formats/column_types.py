@@ -201,19 +201,21 @@ class RowTypes:
         fixed = dict.fromkeys(self._text_only, UNREAD)
         fixed |= {name: bare(annotation)[0].__name__ for name, annotation in self._given_types.items()}
         cells = dict(zip(self._names, columns, strict=True))
-        guessed = {name: self._guessed_kind(name, cells[name], self._uses) for name in cells if name not in fixed}
-        # If the graph adds or compares two columns and one has texts, the other is used as text too: "A" + "07".
-        for pair in self._uses.pairs:
-            if any(guessed.get(name) in ("str", "") and any(cells[name]) for name in pair):
-                for name in pair:
-                    if name in guessed:
-                        as_text = replace(self._uses, by_name={name: Use.TEXT})
-                        guessed[name] = (
-                            "str" if self._guesses_by_use else self._guessed_kind(name, cells[name], as_text)
-                        )
+        guessed = self._kinds_under(self._uses, {name: cells[name] for name in cells if name not in fixed})
         in_all_files = self._other_files.kinds(guessed) if guessed else {}
         kinds = in_all_files | fixed
         return [kinds[name] or BY_CELL for name in self._names]
+
+    def _kinds_under(self, uses: FieldUses, cells: Mapping[str, list[str]]) -> dict[str, str]:
+        """Return the kinds that some columns have for a graph with these uses, given the cells of each."""
+        guessed = {name: self._guessed_kind(name, cells[name], uses) for name in cells}
+        # If the graph adds or compares two columns and one has texts, the other is used as text too: "A" + "07".
+        for pair in uses.pairs:
+            if any(guessed.get(name) in ("str", "") and any(cells[name]) for name in pair):
+                for name in filter(guessed.__contains__, pair):
+                    as_text = replace(uses, by_name={name: Use.TEXT})
+                    guessed[name] = "str" if self._guesses_by_use else self._guessed_kind(name, cells[name], as_text)
+        return guessed
 
     def _guessed_kind(self, name: str, cells: list[str], uses: FieldUses) -> str:
         """Return the kind of one column; "" if it has no values. It may ignore a few stray texts, such as "#DIV/0!"."""
@@ -320,10 +322,13 @@ class RowTypes:
                 is_text = kinds[name] in ("str", UNREAD)
                 would_be_text = name in text_only or is_text
                 if rows and name not in text_only and view.uses.bearing_on(name) != whole.bearing_on(name):
-                    cells = self._cells(rows, self._index_by_name[name])
-                    would_be_text = self._guessed_kind(name, cells, view.uses) == "str"
+                    paired = {name}.union(*(pair for pair in view.uses.pairs if name in pair)) & kinds.keys()
+                    paired = paired - text_only - self._given_types.keys()
+                    cells = {each: self._cells(rows, self._index_by_name[each]) for each in paired}
+                    would_be_text = self._kinds_under(view.uses, cells)[name] == "str"
                 if would_be_text != is_text:
-                    self.watch.expect_other_kind(name, view)
+                    empty_is_none = self._has_missing_texts(name, whole if is_text else view.uses)
+                    self.watch.expect_other_kind(name, view, empty_is_none=empty_is_none)
                 elif is_text and self._guesses_by_use and view.uses.needs_missing(name) != whole.needs_missing(name):
                     self.watch.expect_other_empty(name, view)
 
@@ -373,8 +378,11 @@ class RowTypes:
 
     def _kind_of_text(self, name: str) -> Any:
         """Return the annotation of a text column, which decides whether an empty cell is "" or None."""
-        has_missing = self._uses.needs_missing(name) if self._guesses_by_use else self._empty_text_is_none
-        return str | None if has_missing else str
+        return str | None if self._has_missing_texts(name, self._uses) else str
+
+    def _has_missing_texts(self, name: str, uses: FieldUses) -> bool:
+        """Return whether an empty cell of a text column is None for a graph with these uses."""
+        return uses.needs_missing(name) if self._guesses_by_use else self._empty_text_is_none
 
     def _note_comma(self) -> None:
         """Tell the other files that a later row has proven a decimal comma."""

@@ -59,12 +59,15 @@ class TypeWatch:
         """The columns that `look` still wants to see."""
         return self.may_merge.union(self._tests, self._expected_texts)
 
-    def expect_other_kind(self, name: str, view: View) -> None:
-        """Watch a column that would have another type if the graph ended at this node."""
+    def expect_other_kind(self, name: str, view: View, *, empty_is_none: bool = False) -> None:
+        """Watch a column that would have another type if the graph ended at this node.
+
+        `empty_is_none` says that an empty cell is None with either type.
+        """
         if view.needs_all_rows:
             self._would_accept.setdefault(name, view)
         if use := view.own.sees(name):
-            self._tests.setdefault(name, []).append((view, partial(self._shows_kind, use)))
+            self._tests.setdefault(name, []).append((view, partial(self._shows_kind, use, empty_is_none)))
 
     def expect_other_empty(self, name: str, view: View) -> None:
         """Watch a column of text whose empty cells would not be None if the graph ended at this node."""
@@ -78,13 +81,13 @@ class TypeWatch:
         if is_named and (texts := frozenset(filter(is_converted, uses.texts - self._absent))):
             self._expected_texts[name] = texts
 
-    def _shows_kind(self, use: Use, cells: Collection[str]) -> bool:
+    def _shows_kind(self, use: Use, empty_is_none: bool, cells: Collection[str]) -> bool:
         """Return whether a node with this use can tell these cells from their values."""
         if Use.TESTS_MISSING in use and use in ONLY_MISSING:
             return any(self._absent.intersection(cells))
         if use is Use.BESIDE_TIME:
             return not all(map(is_iso, filter(None, cells)))
-        return bool(cells)
+        return any(cells) if empty_is_none else bool(cells)
 
     def look(self, cells: Mapping[str, Collection[str]]) -> None:
         """Warn if these cells, by column, show a difference."""

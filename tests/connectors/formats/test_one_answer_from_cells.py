@@ -251,3 +251,13 @@ def test_the_remedy_for_shared_types_shows_a_column_that_the_function_names(save
     found = CSV("rows", saved("day,status\n2024-03-01,200\n")) >> sw.Filter("ok", lambda row: row["status"] == "200")
     _, said = warning_of(found >> sw.Select("brief", "day") >> sw.Collect("out"))
     assert "types={'status': str}" in said
+
+
+def test_two_columns_of_words_that_are_joined_give_no_warning_beside_a_later_test(saved):
+    steps = sw.Filter("same", col("k") != col("k") + col("word")), sw.Filter("known", ~col("word").is_null())
+    assert len(through(CSV("rows", saved("at,k,word\n1,b,a\n"), time="at"), *steps)) == 1
+
+
+def test_a_column_of_empty_cells_that_are_missing_either_way_gives_no_warning(saved):
+    flagged = sw.Filter("flagged", ~col("flag").is_null() & col("flag"))
+    assert through(CSV("rows", saved("k,flag\na,\n")), flagged, SAME) == []
