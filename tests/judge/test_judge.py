@@ -73,7 +73,8 @@ def test_answers_differ_by_a_row_a_type_or_a_digit(ours: list[object], theirs: l
 def test_only_a_message_about_the_planted_cause_excuses_an_answer() -> None:
     dirty, clean = first_case("weeks from thursday"), first_case("\nclean\n")
     right, wrong = [{"rows": 2}], [{"rows": 1}]
-    assert verdict_on(dirty, Answer(wrong, ["they begin on Thursday"]), right).outcome is Outcome.NAMED
+    assert verdict_on(dirty, Answer(wrong, ["window1: they begin on Thursday"]), right).outcome is Outcome.NAMED
+    assert verdict_on(dirty, Answer(wrong, ["window2: they begin on Thursday"]), right).outcome is Outcome.UNEXPLAINED
     assert verdict_on(dirty, Answer(wrong, ["an item is late"]), right).outcome is Outcome.UNEXPLAINED
     assert verdict_on(dirty, Answer(wrong), right).outcome is Outcome.WRONG
     assert verdict_on(clean, Answer([], ["they begin on Thursday"]), []).outcome is Outcome.NEEDLESS

@@ -29,6 +29,7 @@ from tests.judge.tables import (
 )
 
 _COUNT = {"rows": Term("sw.count()", "count(*)", "int")}
+_WINDOW_OR_JOIN = r"\b(window|windowjoin|intervaljoin|enrich)\d"
 _NO_KEY = Key("", {})
 _WITH_TYPES = (*saving.IN_MEMORY, *(each for each in saving.FILES if each.source in ("Parquet", "Arrow")))
 
@@ -37,6 +38,8 @@ class Trouble(NamedTuple):
     plant: Callable[[Random], Question]
     cause: str
     """A pattern that a message about this trouble matches."""
+    place: str
+    """A pattern for the very node, column or file in which it is planted. The message must name that too."""
     has_answer: bool
     """False if no answer is right, so that there must be a message."""
 
@@ -48,8 +51,8 @@ class Trouble(NamedTuple):
 TROUBLES: list[Trouble] = []
 
 
-def _trouble(cause: str, *, has_answer: bool = True) -> Callable[[Any], Any]:
-    return lambda plant: TROUBLES.append(Trouble(plant, cause, has_answer)) or plant
+def _trouble(cause: str, place: str, *, has_answer: bool = True) -> Callable[[Any], Any]:
+    return lambda plant: TROUBLES.append(Trouble(plant, cause, place, has_answer)) or plant
 
 
 def _drawn(
@@ -76,7 +79,7 @@ def _compare_only(question: Question, *names: str) -> Question:
 # --- Time ---
 
 
-@_trouble(r"\blate\b.*lag|lag.*\blate\b")
+@_trouble(r"\blate\b.*lag|lag.*\blate\b", _WINDOW_OR_JOIN)
 def too_small_a_lag(dice: Random) -> Question:
     question, table, saved = _drawn(dice, saving.draw_format(dice), disorder=dice.choice((3, 10)))
     begin(question, table, saved, lag=dice.choice((None, table.lag / 2)))
@@ -84,14 +87,14 @@ def too_small_a_lag(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"\blate\b.*lag|lag.*\blate\b")
+@_trouble(r"\blate\b.*lag|lag.*\blate\b", _WINDOW_OR_JOIN)
 def late_rows_in_the_second_table(dice: Random) -> Question:
     question = _begun(dice)
     dice.choice((joins.join, joins.enrich, joins.enrich))(question, joins.draw_other(question, disorder=10), lag=None)
     return question
 
 
-@_trouble(r"(allowed_lateness|early)=.*final|final.*(allowed_lateness|early)=")
+@_trouble(r"(allowed_lateness|early)=.*final|final.*(allowed_lateness|early)=", r"\bwindow1\b")
 def replaced_results(dice: Random) -> Question:
     question, table, saved = _drawn(dice, disorder=10)
     begin(question, table, saved, lag=None)
@@ -105,7 +108,7 @@ def replaced_results(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"zone=")
+@_trouble(r"zone=", r"\bwindow1\b")
 def days_without_a_zone(dice: Random) -> Question:
     setting = Setting(*dice.choice([each for each in CLOCK_CHANGES if each[0] != "UTC"]), 6 * HOUR)
     question, table, saved = _drawn(dice, setting=setting, time_kind="zoned")
@@ -115,7 +118,7 @@ def days_without_a_zone(dice: Random) -> Question:
     return _compare_only(question, "rows")
 
 
-@_trouble(r"Thursday")
+@_trouble(r"Thursday", r"\bwindow1\b")
 def weeks_from_thursday(dice: Random) -> Question:
     question = _begun(dice, setting=Setting(*CLOCK_CHANGES[-1], dice.choice((6 * HOUR, 5 * DAY))))
     python = dice.choice(("sw.Tumbling('1w')", "sw.Tumbling('1w', zone='UTC')"))
@@ -124,7 +127,7 @@ def weeks_from_thursday(dice: Random) -> Question:
     return _compare_only(question, "rows")
 
 
-@_trouble(r"\bby=")
+@_trouble(r"\bby=", r"\bwindow1\b")
 def first_by_arrival(dice: Random) -> Question:
     question, name = _begun(dice, disorder=10, has_ties=False), dice.choice(("first", "last"))
     picked = {name: Term(f"sw.{name}('id')", f"{name}(id ORDER BY _t)", "int")}
@@ -133,7 +136,7 @@ def first_by_arrival(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"20\d{6}|1970")
+@_trouble(r"20\d{6}|1970", r"'ymd'")
 def dates_as_numbers(dice: Random) -> Question:
     setting = Setting(*CLOCK_CHANGES[-1], 5 * DAY)
     question, table, saved = _drawn(
@@ -145,7 +148,7 @@ def dates_as_numbers(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"twice|repeat")
+@_trouble(r"twice|repeat", r"\bsales: ")
 def the_repeated_hour_without_a_zone(dice: Random) -> Question:
     setting = Setting(*dice.choice((CLOCK_CHANGES[0], CLOCK_CHANGES[2])), 10 * MINUTE)
     question, table, saved = _drawn(dice, dice.choice((saving.CSV, *_WITH_TYPES)), setting, time_kind="zoned")
@@ -155,7 +158,7 @@ def the_repeated_hour_without_a_zone(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"time is missing|no field 'at'", has_answer=False)
+@_trouble(r"time is missing|no field 'at'", r"\bsales\b", has_answer=False)
 def a_row_without_a_time(dice: Random) -> Question:
     question, table, saved = _drawn(dice, saving.draw_format(dice))
     begin(question, table.with_cell("at", dice.randrange(len(table)), None), saved)
@@ -166,7 +169,7 @@ def a_row_without_a_time(dice: Random) -> Question:
 # --- Files ---
 
 
-@_trouble(r"#DIV/0!")
+@_trouble(r"#DIV/0!", r"'n'")
 def a_bad_cell(dice: Random) -> Question:
     question, table, saved = _drawn(dice, saving.EXCEL if dice.random() < 0.15 else saving.CSV)
     numbers = [dice.randrange(200) for _ in range(len(table))]
@@ -180,7 +183,7 @@ def a_bad_cell(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"'(n|m|y|flag)'.*types=|types=.*\b(n|m|y|flag)\b")
+@_trouble(r"'(n|m|y|flag)'.*types=|types=.*\b(n|m|y|flag)\b", r"'(n|m|flag)'")
 def text_that_is_calculated(dice: Random) -> Question:
     question, table, saved = _drawn(dice, saving.CSV)
     for name, values in (("n", (2, 9, 10, 100)), ("m", (3, 20, 100)), ("flag", (True, False))):
@@ -199,14 +202,14 @@ def text_that_is_calculated(dice: Random) -> Question:
         steps.total(question, _COUNT)
     elif way == "extreme":
         name = dice.choice(("max", "min", "sum"))
-        steps.total(question, {name: Term(f"sw.{name}('n')", f"{name}(n)", "int or its text")})
+        steps.total(question, {name: Term(f"sw.{name}('n')", f"{name}(n)", "int")})
     else:
-        question.columns = {"n": "int or its text"}
+        question.columns = {"n": "int"}
         steps.top(question, question.column("n"))
     return question
 
 
-@_trouble(r"numbers as text.*cast")
+@_trouble(r"numbers as text.*cast", r"'code'")
 def numbers_that_are_stored_as_text(dice: Random) -> Question:
     question = _begun(dice)
     way = dice.choice(("keep", "extreme", "top"))
@@ -219,7 +222,7 @@ def numbers_that_are_stored_as_text(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"rows\.csv~")
+@_trouble(r"rows\.csv~", r"sales")
 def a_backup_in_the_folder(dice: Random) -> Question:
     question = _begun(dice, saving.CSV_WITH_BACKUP)
     windows.window(question)
@@ -229,7 +232,7 @@ def a_backup_in_the_folder(dice: Random) -> Question:
 # --- Names, keys and expressions ---
 
 
-@_trouble(r"'amuont'", has_answer=False)
+@_trouble(r"'amuont'", r"'amuont'", has_answer=False)
 def a_misspelt_name(dice: Random) -> Question:
     question = _begun(dice, saving.draw_format(dice))
     size = f"sw.Tumbling(seconds={windows.draw_seconds(question)})"
@@ -250,7 +253,7 @@ def a_misspelt_name(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"number never equals text|text never equals a number")
+@_trouble(r"number never equals text|text never equals a number", r"'n'")
 def keys_of_two_types(dice: Random) -> Question:
     question = _begun(dice)
     add = dice.choice((joins.join, joins.enrich, joins.look_up))
@@ -260,7 +263,7 @@ def keys_of_two_types(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"'n_right'.*rename")
+@_trouble(r"'n_right'.*rename", r"'n_right'")
 def a_name_on_both_sides_of_a_join(dice: Random) -> Question:
     question = _begun(dice, saving.draw_format(dice))
     other = joins.renamed(joins.draw_other(question), {"other_n": "n"})
@@ -268,7 +271,7 @@ def a_name_on_both_sides_of_a_join(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"twice|repeat|more than once|several rows|2 rows", has_answer=False)
+@_trouble(r"twice|repeat|more than once|several rows|2 rows", r"\blookup1\b", has_answer=False)
 def repeated_keys_in_a_lookup(dice: Random) -> Question:
     question = _begun(dice)
     other = joins.draw_other(question, dice.choice(saving.IN_MEMORY), length=6)
@@ -277,14 +280,14 @@ def repeated_keys_in_a_lookup(dice: Random) -> Question:
     return question
 
 
-@_trouble(r"'id'", has_answer=False)
+@_trouble(r"'id'", r"\blookup1\b", has_answer=False)
 def a_clash_in_a_lookup(dice: Random) -> Question:
     question = _begun(dice, saving.draw_format(dice))
     question.step("Lookup", "[{'k': 'a', 'id': 1}, {'k': 'b', 'id': 2}], on='k'")
     return question
 
 
-@_trouble(r"ZeroDivisionError|by zero", has_answer=False)
+@_trouble(r"ZeroDivisionError|by zero", r"\b(filter|assign|window)1\b", has_answer=False)
 def division_by_zero(dice: Random) -> Question:
     question, table, saved = _drawn(dice, saving.draw_format(dice))
     position = dice.randrange(len(table))

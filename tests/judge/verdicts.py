@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from enum import Enum
@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 import pandas as pd
 
 from tests.judge.cases import Case
+from tests.judge.troubles import Trouble
 from tests.judge.ways import WAYS, Answer, Row, ask_duckdb, ask_graph, gets_no_value
 
 RELATIVE_ERROR = 1e-12
@@ -49,7 +50,18 @@ def judge(case: Case, ways: tuple[str, ...] = WAYS) -> dict[str, Verdict]:
     expected = ask_duckdb(case.question) if case.trouble is None or case.trouble.has_answer else None
     with TemporaryDirectory() as folder:
         answers = ask_graph(case, Path(folder), ways)
-    return {way: verdict_on(case, answer, expected) for way, answer in answers.items()}
+    verdicts = {way: verdict_on(case, answer, expected) for way, answer in answers.items()}
+    if case.trouble is None and {"rows", "columns"} <= answers.keys():
+        # DuckDB has one type for a column, and NULL for all that is missing. Our own ways must agree in these too.
+        on_rows, on_columns = _types_in(answers["rows"]), _types_in(answers["columns"])
+        if on_rows != on_columns and verdicts["columns"].outcome.passes:
+            reason = f"on rows, the types {on_rows - on_columns} stand for {on_columns - on_rows}"
+            verdicts["columns"] = verdicts["columns"]._replace(outcome=Outcome.WRONG, reason=reason)
+    return verdicts
+
+
+def _types_in(answer: Answer) -> Counter[tuple[str, type]]:
+    return Counter((name, type(value)) for row in answer.rows or () for name, value in row.items())
 
 
 def verdict_on(case: Case, answer: Answer, expected: list[Row] | None) -> Verdict:
@@ -59,7 +71,7 @@ def verdict_on(case: Case, answer: Answer, expected: list[Row] | None) -> Verdic
         differences = compare(answer.rows, expected, case.question.columns)
     if not answer.messages:
         outcome = Outcome.WRONG if differences else Outcome.EQUAL
-    elif case.trouble and any(_names(case.trouble.cause, each) for each in answer.messages):
+    elif case.trouble and any(_names(case.trouble, each) for each in answer.messages):
         outcome = Outcome.NAMED if differences else Outcome.CAUTIOUS
     elif not differences and all(_is_truly_absent(case, each) for each in answer.messages):
         outcome = Outcome.ABSENT
@@ -68,9 +80,10 @@ def verdict_on(case: Case, answer: Answer, expected: list[Row] | None) -> Verdic
     return Verdict(outcome, "\n".join([*answer.messages, *differences]), answer.columns)
 
 
-def _names(cause: str, message: str) -> bool:
+def _names(trouble: Trouble, message: str) -> bool:
     """The item that an error shows does not count, because it has the names of all columns."""
-    return bool(re.search(cause, re.sub(r" on item \{.*?: (?=\w+Error\()", " ", message), re.DOTALL))
+    words = re.sub(r" on item \{.*?: (?=\w+Error\()", " ", message)
+    return all(re.search(pattern, words, re.DOTALL) for pattern in (trouble.cause, trouble.place))
 
 
 def _is_truly_absent(case: Case, message: str) -> bool:
@@ -127,8 +140,6 @@ def _meaning(value: Any, kind: str) -> Any:
         return tuple((name, _meaning(part, "")) for name, part in sorted(value.items()))
     if isinstance(value, datetime):
         return ("instant", value.astimezone(UTC)) if value.tzinfo else ("reading", value)
-    if kind == "int or its text" and isinstance(value, str):
-        return int, int(value)
     if kind in ("int", "big", "decimal") and value == 0 and not isinstance(value, bool):
         return 0  # on purpose: the sum of no values is 0, and no value tells it its type
     if kind in ("float", "float32", "float or int", "decimal") and type(value) is int:  # as from fill_null(0)

@@ -72,7 +72,7 @@ def gets_no_value(question: Question, node: str, name: str) -> bool:
 def _from_duckdb(value: Any, kind: str) -> Any:
     if isinstance(value, pa.MonthDayNano):
         return timedelta(days=value.days, microseconds=value.nanoseconds // 1000)
-    if value is not None and kind in ("int", "big", "int or its text"):  # Arrow has no HUGEINT, and gives decimals
+    if value is not None and kind in ("int", "big"):  # Arrow has no HUGEINT, and gives decimals
         return int(value)
     if value is not None and kind == "float or int":
         return float(value)

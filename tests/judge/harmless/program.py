@@ -28,10 +28,20 @@ class Call(NamedTuple):
     def is_csv_without_types(self) -> bool:
         return self.kind.endswith(".CSV") and not re.search("types=|time='", self.arguments)
 
+    def names(self, field: str | None) -> bool:
+        return repr(field) in self.arguments.replace('"', "'")
+
+    def sums_into(self, column: str | None) -> bool:
+        return f"{column!r}: sw.sum(" in self.arguments.replace('"', "'")
+
+    @property
+    def has_function(self) -> bool:
+        return bool(re.search(r"lambda|own\.", f"{self.kind} {self.arguments}"))
+
     @property
     def shows_items(self) -> bool:
         """Whether a user can look at the items that the node gets."""
-        return bool(re.search(r"lambda|own\.|sw\.Collect|sw\.Latest", f"{self.kind} {self.arguments}"))
+        return self.has_function or self.kind in ("sw.Collect", "sw.Latest")
 
 
 def node_of(port: str) -> str:

@@ -5,35 +5,36 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from copy import copy
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from decimal import Decimal
 from enum import Enum
+from functools import cached_property
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
-from tests.judge.harmless.changes import CHANGES, NEW_NODES
+from tests.judge.harmless.cells import OF_TYPES, TypeWarning, spells, type_warnings, values_of
+from tests.judge.harmless.changes import CHANGES
 from tests.judge.harmless.drawing import draw_program
 from tests.judge.harmless.program import Program, node_of
-from tests.judge.harmless.watching import Seen, watch
+from tests.judge.harmless.watching import Said, Seen, watch
 from tests.judge.verdicts import ABSOLUTE_ERROR, RELATIVE_ERROR
 
 CHANGES_OF_A_CASE = 2
-OF_TYPES = ("data.types_shared", "data.texts_merged", "data.numbers_as_text")
-"""The warnings that a CSV column has a type on which earlier programs rely."""
+LACKING = Ellipsis
+"""Stands for the value of a field that a row does not have."""
 
 
 class Outcome(Enum):
     """From the best to the worst."""
 
-    SAME = "the same"
+    SAME = "the same for every function and sink"
     ROUNDED = "floats differ in their last digits"
-    ZERO = "the sum of no values is 0 or 0.0, by the values that its shard has had before"
-    UNSEEN = "CSV cells are converted at another place, and no function or sink can tell"
     MERGED = "a node uses the order of a merge"
-    WARNED = "CSV types differ, with a warning"
-    RETYPED = "a new Select or test for missing values makes a CSV without types convert cells, as the manual says"
+    WARNED = "CSV cells have another type, and a warning names that column or the node that gets them"
+    ZERO = "on shards, the column of a sum has 0 for 0.0"
+    CONVERTED = "a sink behind a new Select or test for missing values has the values of the cells that were text"
     DIAGNOSIS = "the DIAGNOSIS differs"
     ITEMS = "the ITEMS differ"
 
@@ -58,122 +59,199 @@ def judge(seed: int, kinds: Sequence[str] = tuple(CHANGES), most: int = CHANGES_
             changed = replace(program, nodes=copy(program.nodes), edges=[*program.edges], before=[*program.before])
             CHANGES[kind](changed, Random(f"{kind} {seed}"), original)
             if changed != program:
-                verdicts[kind] = Comparison(program, original, changed, watch(changed, inputs)).verdict(kind)
+                verdicts[kind] = Comparison(program, original, changed, watch(changed, inputs)).verdict()
             if len(verdicts) == most:
                 break
     return verdicts
 
 
-class Comparison(NamedTuple):
+class Difference(NamedTuple):
+    """Two values that stand in the same place. `field` is the innermost field of that place."""
+
+    field: str | None
+    old: Any
+    new: Any
+
+    def __str__(self) -> str:
+        return f"{self.field or 'an item'}: {self.old!r} became {self.new!r}"
+
+    @property
+    def is_rounding(self) -> bool:
+        are_floats = type(self.old) is type(self.new) is float
+        return are_floats and math.isclose(self.old, self.new, rel_tol=RELATIVE_ERROR, abs_tol=ABSOLUTE_ERROR)
+
+    @property
+    def is_of_zeros(self) -> bool:
+        return {type(self.old), type(self.new)} <= {int, float, Decimal} and self.old == self.new == 0
+
+    @property
+    def is_conversion(self) -> bool:
+        """Whether one is a text, and the other the value that it spells."""
+        return spells(self.old, self.new) or spells(self.new, self.old)
+
+
+@dataclass
+class Comparison:
     program: Program
     before: Seen
     changed: Program
     after: Seen
 
-    def verdict(self, kind: str) -> Verdict:
+    def verdict(self) -> Verdict:
         """Return the worst difference; of several, the one that is nearest to the sources."""
-        outcome, reason = _worst([*self._of_items(), *self._of_diagnosis(kind)])
-        if not outcome.passes and kind in NEW_NODES and self.program.reads_csv and self._warns_of_types():
-            outcome = Outcome.WARNED
-        is_by_name = kind == "idle_step" and not self.changed.nodes["idle"].shows_items
-        if outcome is Outcome.ITEMS and is_by_name and self._is_retyped():
-            outcome = Outcome.RETYPED
-        return Verdict(outcome, reason, self.changed)
+        return Verdict(*_worst([*self._of_items(), *self._of_diagnosis()]), self.changed)
 
-    def _is_retyped(self) -> bool:
-        """Return whether a CSV without types has other ones now, and nothing before or beside the new step can tell."""
-        untyped = [f"{node}.out" for node, call in self.program.nodes.items() if call.is_csv_without_types]
-        senders = {port for port, target in self.changed.edges if target == "idle"}
-        behind = self.changed.from_on(["idle"])
-        ports = self.before.counts.keys() & self.after.counts.keys()
-        others = [port for port in ports - senders if node_of(port) not in behind]
-        is_converted = any(_converted(self.before.sent[port], self.after.sent[port]) for port in untyped)
-        return is_converted and all(self._of_port(port)[0].passes for port in others)
+    # --- Items ---
 
-    def _warns_of_types(self) -> bool:
-        said = self.before.said | self.after.said
-        return any(each.what in OF_TYPES and "types=" in sentence for each, sentence in said.items())
+    @cached_property
+    def _differences(self) -> dict[tuple[str, str], list[Difference]]:
+        """Return what differs on each edge of the original, and in each sink. A sink stands as an edge to itself."""
+        found = {}
+        for port, target in [*self.program.edges, *((node, node) for node in self.program.nodes)]:
+            has_new_step = port != target and {(port, "idle"), ("idle.out", target)} <= {*self.changed.edges}
+            new_port = "idle.out" if has_new_step else port
+            if port in self.before.counts and new_port in self.after.counts:
+                found[port, node_of(target)] = self._differences_between(port, new_port, node_of(target))
+        return dict(sorted(found.items(), key=lambda each: [*self.program.nodes].index(node_of(each[0][0]))))
 
+    def _differences_between(self, port: str, new_port: str, receiver: str) -> list[Difference]:
+        if self.before.counts[port] != self.after.counts[new_port]:
+            return [Difference("the number of items", self.before.counts[port], self.after.counts[new_port])]
+        if port not in self.before.sent or new_port not in self.after.sent:  # the next port that is known shows them
+            return []
+        old, new = self.before.sent[port], self.after.sent[new_port]
+        if (port in self.before.in_columns or new_port in self.after.in_columns) and not self._shows(receiver):
+            unread = _fields(old) ^ _fields(new)  # columns lack the fields that no later node reads
+            old, new = _without(unread, old), _without(unread, new)
+        return differences(old, new, is_ordered=node_of(port) not in self.changed.merged)
+
+    def _shows(self, node: str) -> bool:
+        """Return whether a node is in both programs, and hands the items that it gets to a function or keeps them."""
+        return node in self.changed.nodes and self.program.nodes[node].shows_items
+
+    def _of_items(self) -> Iterator[tuple[Outcome, str]]:
+        for (port, receiver), found in self._differences.items():
+            for each in found:
+                yield self._outcome_of(each, node_of(port), receiver), f"{port} >> {receiver}, {each}"
+
+    def _outcome_of(self, difference: Difference, sender: str, receiver: str) -> Outcome:
+        if difference.is_rounding:
+            return Outcome.ROUNDED
+        if difference.is_conversion and self.program.reads_csv and not self._shows(receiver):
+            return Outcome.SAME  # whatever the receiver makes of the cell is judged behind it
+        if sender in self._left_to_chance or self._fills_in(difference, sender):
+            return Outcome.MERGED
+        if sender in self._behind_warned_nodes or (difference.is_conversion and self._is_warned_of(difference)):
+            return Outcome.WARNED
+        if difference.is_of_zeros and "shards=" in self.changed.run and self._is_of_a_sum(difference, sender):
+            return Outcome.ZERO
+        if difference.is_conversion and self._asks_for_values(receiver):
+            return Outcome.CONVERTED
+        return Outcome.ITEMS
+
+    @cached_property
     def _left_to_chance(self) -> set[str]:
-        """Return the nodes whose items depend on the order of a merge. A Latest has only the final results."""
+        """The nodes whose items depend on the order of a merge. A Latest has only the final results."""
         nodes = self.program.from_on(self.program.uses_order & self.changed.merged)
         return {node for node in nodes if self.program.nodes[node].kind != "sw.Latest"}
 
-    def _of_diagnosis(self, kind: str) -> Iterator[tuple[Outcome, str]]:
+    def _fills_in(self, difference: Difference, sender: str) -> bool:
+        """Return whether a flat join has added None for a column, as it does once either input has shown that."""
+        joins = (node for node, call in self.program.nodes.items() if "flat=True" in call.arguments)
+        is_filled = (difference.old, difference.new) in ((None, LACKING), (LACKING, None))
+        return is_filled and sender in self.program.from_on(joins)
+
+    def _is_of_a_sum(self, difference: Difference, sender: str) -> bool:
+        """Return whether this is the column of a sum in the node that makes it, or such a column differs before it."""
+        sums = {
+            (node_of(port), each.field)
+            for (port, _), found in self._differences.items()
+            for each in found
+            if each.is_of_zeros and self.program.nodes[node_of(port)].sums_into(each.field)
+        }
+        earlier = {node for node, _ in sums} - {sender}
+        return (sender, difference.field) in sums or sender in self.program.from_on(earlier)
+
+    def _asks_for_values(self, receiver: str) -> bool:
+        """Return whether this is a sink without a function, behind a new step that makes a CSV convert its cells."""
+        step, sink = self.changed.nodes.get("idle"), self.program.nodes[receiver]
+        is_untyped = any(call.is_csv_without_types for call in self.program.nodes.values())
+        is_behind_step = bool(step) and not step.shows_items and receiver in self.changed.from_on(["idle"])
+        return is_untyped and is_behind_step and not sink.has_function
+
+    # --- Warnings about types ---
+
+    @cached_property
+    def _warnings(self) -> list[TypeWarning]:
+        said = [*self.before.said.items(), *self.after.said.items()]
+        return [each for one, sentences in said if one.what in OF_TYPES for each in type_warnings(one.node, sentences)]
+
+    def _is_warned_of(self, difference: Difference) -> bool:
+        """Return whether a warning names this column; or, for a field that a node has made, one that has this cell."""
+        named = {column for each in self._warnings for column in each.columns}
+        return not named.isdisjoint(self._columns_of(difference))
+
+    def _columns_of(self, difference: Difference) -> set[str | None]:
+        """Return the columns of CSV files from which a converted value may come."""
+        sources = [f"{node}.out" for node, call in self.program.nodes.items() if call.kind.endswith(".CSV")]
+        rows = [row for port in sources for seen in (self.before, self.after) for row in seen.items(port)]
+        if any(difference.field in row for row in rows):
+            return {difference.field}
+        return {name for row in rows for name, cell in row.items() if cell in (difference.old, difference.new)}
+
+    @cached_property
+    def _behind_warned_nodes(self) -> set[str]:
+        """The nodes from those on that get other cells, in a column that a warning names."""
+        converted = [
+            (receiver, each)
+            for (_, receiver), found in self._differences.items()
+            for each in found
+            if each.is_conversion
+        ]
+        warned = [node for node, each in converted if self._is_warned_of(each) and self._reads(node, each.field)]
+        if self.before.has_failed or self.after.has_failed:  # no cells are known
+            warned += [each.node for each in self._warnings]
+        return self.program.from_on(warned)
+
+    def _reads(self, node: str, field: str | None) -> bool:
+        call = self.program.nodes[node]
+        return call.has_function or (call.kind != "sw.Select" and call.names(field))
+
+    def _is_needed(self, warning: TypeWarning) -> bool:
+        """Return whether a warning that only one run gives is about a new node, or about cells that really differ."""
+        in_one_only = self.program.nodes.keys() ^ self.changed.nodes.keys()
+        calls = [(self.program.nodes | self.changed.nodes)[node] for node in in_one_only]
+        looks_at_column = any(call.shows_items or any(map(call.names, warning.columns)) for call in calls)
+        if warning.node in in_one_only or (warning.is_of_labels and looks_at_column):
+            return True
+        converted = (each for found in self._differences.values() for each in found if each.is_conversion)
+        return any(not warning.columns.isdisjoint(self._columns_of(each)) for each in converted)
+
+    # --- The diagnosis ---
+
+    def _of_diagnosis(self) -> Iterator[tuple[Outcome, str]]:
         in_one_only = self.program.nodes.keys() ^ self.changed.nodes.keys()
         has_failed = self.before.has_failed or self.after.has_failed
         for word, one, other in (("before", self.before, self.after), ("after", self.after, self.before)):
-            if has_failed and not one.has_failed:
+            if has_failed and not one.has_failed:  # the failure of the other run is the difference
                 continue
-            for said, sentence in one.said.items():
-                if said in other.said or (said.what in OF_TYPES and self.program.reads_csv and kind in NEW_NODES):
-                    continue
-                if has_failed or said.node not in in_one_only:
-                    by_chance = self._left_to_chance()
-                    sums_up_losses = said.what.startswith("losses") and any(node in sentence for node in by_chance)
-                    outcome = Outcome.MERGED if said.node in by_chance or sums_up_losses else Outcome.DIAGNOSIS
-                    yield outcome, f"only {word}: {said.where} {said.what!r} of {said.node}: {sentence}"
+            for said, sentences in one.said.items():
+                if said not in other.said and (has_failed or said.node not in in_one_only):
+                    reason = f"only {word}: {said.where} {said.what!r} of {said.node}: {sentences}"
+                    yield self._outcome_of_saying(said, sentences), reason
 
-    def _of_items(self) -> Iterator[tuple[Outcome, str]]:
-        ports = self.before.counts.keys() & self.after.counts.keys()
-        for port in sorted(ports, key=lambda port: ([*self.program.nodes].index(node_of(port)), port)):
-            outcome, reason = self._of_port(port)
-            if outcome is Outcome.ITEMS and node_of(port) in self._left_to_chance():
-                outcome = Outcome.MERGED
-            yield outcome, f"{port}: {reason}"
-
-    def _of_port(self, port: str) -> tuple[Outcome, str]:
-        if self.before.counts[port] != self.after.counts[port]:
-            return Outcome.ITEMS, f"{self.before.counts[port]} items became {self.after.counts[port]}"
-        if port not in self.before.sent or port not in self.after.sent:
-            return Outcome.SAME, ""
-        old, new = self.before.sent[port], self.after.sent[port]
-        is_ordered = node_of(port) not in self.changed.merged
-        if port in self.before.in_columns | self.after.in_columns:  # columns may lack the fields that nobody reads
-            unread = _fields_with(object, old) ^ _fields_with(object, new)
-            old, new = _without(unread, old), _without(unread, new)
-        outcome, reason = compare(old, new, is_ordered=is_ordered)
-        if outcome is Outcome.ZERO and (is_ordered or node_of(port) not in self._behind_sums()):
-            outcome = Outcome.ITEMS
-        if outcome is Outcome.ITEMS and node_of(port) in self._behind_flat_joins():
-            # Such a join fills in the columns that its inputs have shown so far.
-            is_alike = compare(_present(old), _present(new), is_ordered=False)[0].passes
-            outcome = Outcome.MERGED if is_alike else outcome
-        if outcome is Outcome.ITEMS and self.program.reads_csv and not self._is_shown(port):
-            converted = _converted(old, new)
-            if compare(_without(converted, old), _without(converted, new), is_ordered=is_ordered)[0].passes:
-                return Outcome.UNSEEN, reason
-        return outcome, reason
-
-    def _behind_flat_joins(self) -> set[str]:
-        return self.program.from_on(node for node, call in self.program.nodes.items() if "flat=True" in call.arguments)
-
-    def _behind_sums(self) -> set[str]:
-        return self.program.from_on(node for node, call in self.program.nodes.items() if "sw.sum" in call.arguments)
-
-    def _is_shown(self, port: str) -> bool:
-        """Return whether a user can look at the items of a port in both programs."""
-        is_sink = port in self.program.nodes
-        both = (self.program, self.changed)
-        return is_sink or all(any(call.shows_items for call in each.receivers(port)) for each in both)
+    def _outcome_of_saying(self, said: Said, sentences: str) -> Outcome:
+        for nodes, outcome in ((self._left_to_chance, Outcome.MERGED), (self._behind_warned_nodes, Outcome.WARNED)):
+            if said.node in nodes or (said.what.startswith("losses") and any(node in sentences for node in nodes)):
+                return outcome
+        is_of_types = any(event in f"{said.what} {sentences}" for event in OF_TYPES)  # `diagnose` quotes the events
+        if is_of_types and all(map(self._is_needed, type_warnings(said.node, sentences))):
+            return Outcome.WARNED
+        return Outcome.DIAGNOSIS
 
 
-def _fields_with(kind: type, sent: list[Any]) -> set[str]:
-    return {name for row, _ in sent if isinstance(row, dict) for name in row if isinstance(row[name], kind)}
-
-
-def _converted(old: list[Any], new: list[Any]) -> set[str]:
-    """Return the fields that have texts, or missing values, in only one of two lists."""
-    return {name for kind in (str, type(None)) for name in _fields_with(kind, old) ^ _fields_with(kind, new)}
-
-
-def _present(sent: list[Any]) -> list[Any]:
-    """Return rows without their missing values, and with sorted fields."""
-
-    def present(row: Any) -> Any:
-        return {name: row[name] for name in sorted(row) if row[name] is not None}
-
-    return [(present(row) if isinstance(row, dict) else row, time) for row, time in sent]
+def _fields(sent: list[Any]) -> set[str]:
+    return {name for row, _ in sent if isinstance(row, dict) for name in row}
 
 
 def _without(names: set[str], sent: list[Any]) -> list[Any]:
@@ -182,15 +260,13 @@ def _without(names: set[str], sent: list[Any]) -> list[Any]:
     return [({name: row[name] for name in row if name not in names}, time) for row, time in sent]
 
 
-def compare(old: list[Any], new: list[Any], *, is_ordered: bool) -> tuple[Outcome, str]:
+def differences(old: list[Any], new: list[Any], *, is_ordered: bool) -> list[Difference]:
     """Compare two lists of the same length by their values and types."""
     if repr(old) == repr(new):
-        return Outcome.SAME, ""
-    pairs = zip(sorted(old, key=_roughly), sorted(new, key=_roughly), strict=True)
-    unequal = [each for pair in pairs for each in _unequal_parts(*pair)]
-    if is_ordered and not _worst(_unequal_parts((*old,), (*new,)))[0].passes:
-        unequal.append((Outcome.ITEMS, "the order has changed"))
-    return _worst(unequal)
+        return []
+    if not is_ordered:
+        old, new = sorted(old, key=_roughly), sorted(new, key=_roughly)
+    return [*_unequal_parts((*old,), (*new,))]
 
 
 def _worst(differences: Iterable[tuple[Outcome, str]]) -> tuple[Outcome, str]:
@@ -198,29 +274,28 @@ def _worst(differences: Iterable[tuple[Outcome, str]]) -> tuple[Outcome, str]:
 
 
 def _roughly(value: Any) -> str:
+    """Return a key by which rows keep their order whether their cells are converted, rounded or filled in."""
     if isinstance(value, dict):
-        return _roughly(tuple(value.values()))
+        return _roughly(tuple(value[name] for name in sorted(value)))
     if isinstance(value, tuple):
-        return " ".join(map(_roughly, value))
-    return f"{round(value, 7) + 0:.11g}" if isinstance(value, float) else str(value)
+        return " ".join(filter(None, map(_roughly, value)))
+    if isinstance(value, str):
+        value = values_of(value)[0]
+    if isinstance(value, float | int | Decimal) and abs(value) < 1e15:
+        return f"{round(float(value), 7) + 0:.11g}"
+    return "" if value is None else str(value)
 
 
-def _unequal_parts(one: Any, other: Any, place: str = "") -> Iterator[tuple[Outcome, str]]:
+def _unequal_parts(one: Any, other: Any, field: str | None = None) -> Iterator[Difference]:
     if repr(one) == repr(other):
         return
-    if type(one) is type(other) is dict and [*one] == [*other]:
-        for name in one:
-            yield from _unequal_parts(one[name], other[name], f"{place}[{name!r}]")
+    if type(one) is type(other) is dict:
+        for name in one | other:
+            yield from _unequal_parts(one.get(name, LACKING), other.get(name, LACKING), name)
+        if [name for name in one if name in other] != [name for name in other if name in one]:
+            yield Difference("the order of the fields", [*one], [*other])
     elif type(one) is type(other) is tuple and len(one) == len(other):
         for parts in zip(one, other, strict=True):
-            yield from _unequal_parts(*parts, place)
+            yield from _unequal_parts(*parts, field)
     else:
-        yield _outcome_of(one, other), f"{place} {one!r} became {other!r}".strip()
-
-
-def _outcome_of(one: Any, other: Any) -> Outcome:
-    are_floats = type(one) is type(other) is float
-    if are_floats and math.isclose(one, other, rel_tol=RELATIVE_ERROR, abs_tol=ABSOLUTE_ERROR):
-        return Outcome.ROUNDED
-    are_numbers = {type(one), type(other)} <= {int, float, Decimal}
-    return Outcome.ZERO if are_numbers and one == other == 0 else Outcome.ITEMS
+        yield Difference(field, one, other)

@@ -54,7 +54,7 @@ class Seen:
     """How many items each port has sent. Between fused nodes only this is known, and `sent` lacks the port."""
     in_columns: set[str] = field(default_factory=set)
     said: dict[Said, str] = field(default_factory=dict)
-    """The diagnosis, with the sentence of each part."""
+    """The diagnosis, with the sentences of each part, one in a line."""
     has_failed: bool = False
 
     def items(self, port: str) -> list[Any]:
@@ -87,7 +87,8 @@ def watch(program: Program, inputs: dict[str, Any]) -> Seen:
         except (StreamweaveError, TypeError, ValueError) as error:
             return Seen(said={Said("refusal", type(error).__name__, None): str(error)}, has_failed=True)
         for said, sentence in _diagnosis(run.status()):
-            seen.said[said._replace(node=variables.get(said.node, said.node))] = sentence
+            by_variable = said._replace(node=variables.get(said.node, said.node))
+            seen.said[by_variable] = f"{seen.said.get(by_variable, '')}\n{sentence}".lstrip()
         if program.ends_by_itself:  # how far a service has come depends on the clock
             _note_ports(seen, batches, variables)
             _note_sinks(seen, run, program)
