@@ -156,7 +156,7 @@ class Comparison:
         return {node for node in nodes if self.program.nodes[node].kind != "sw.Latest"}
 
     def _fills_in(self, difference: Difference, sender: str) -> bool:
-        """Return whether a flat join has added None for a column, as it does once either input has shown that."""
+        """Return whether a flat join has added None for a column, as it does once an input has shown that to its shard."""
         joins = (node for node, call in self.program.nodes.items() if "flat=True" in call.arguments)
         is_filled = (difference.old, difference.new) in ((None, LACKING), (LACKING, None))
         return is_filled and sender in self.program.from_on(joins)
@@ -292,7 +292,7 @@ def _unequal_parts(one: Any, other: Any, field: str | None = None) -> Iterator[D
     if type(one) is type(other) is dict:
         for name in one | other:
             yield from _unequal_parts(one.get(name, LACKING), other.get(name, LACKING), name)
-        if [name for name in one if name in other] != [name for name in other if name in one]:
+        if one.keys() == other.keys() and [*one] != [*other]:
             yield Difference("the order of the fields", [*one], [*other])
     elif type(one) is type(other) is tuple and len(one) == len(other):
         for parts in zip(one, other, strict=True):
