@@ -98,8 +98,8 @@ def col(name: str) -> Expression:
 
     Raises: GraphError if `name` is not text.
     """
+    refuse_aggregate("sw.col()", name)
     if not isinstance(name, str):
-        refuse_aggregate("sw.col()", name)
         raise GraphError(f'sw.col() needs the name of a field, such as "temp", not {show(name, 80)}')
     warn_if_formatted(name)
     return Expression("field", name)
@@ -188,8 +188,8 @@ class Expression:
 
     def __getitem__(self, name: str) -> Expression:
         """Return a nested field. It is missing if the outer value is."""
+        refuse_aggregate(self, name)
         if not isinstance(name, str):
-            refuse_aggregate(self, name)
             raise GraphError(
                 f'{_bracketed(self)}[…] needs the name of a nested field, such as "city", not {show(name, 80)}'
             )

@@ -77,8 +77,8 @@ class Program:
     def link(self, *path: str) -> None:
         self.edges += [(port if "." in port else f"{port}.out", target) for port, target in pairwise(path)]
 
-    def receivers(self, port: str) -> list[Call]:
-        return [self.nodes[node_of(target)] for source, target in self.edges if source == port]
+    def has_senders(self, node: str | None) -> bool:
+        return any(node_of(target) == node for _, target in self.edges)
 
     def from_on(self, nodes: Iterable[str]) -> set[str]:
         """Return these nodes and all behind them."""

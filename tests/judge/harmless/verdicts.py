@@ -218,11 +218,14 @@ class Comparison:
         return call.has_function or (call.kind != "sw.Select" and call.names(field))
 
     def _is_needed(self, warning: TypeWarning) -> bool:
-        """Return whether a warning that only one run gives is about a new node, or about cells that really differ."""
+        """Return whether a warning that only one run gives is about what a new node gets, or cells that differ."""
         in_one_only = self.program.nodes.keys() ^ self.changed.nodes.keys()
         calls = [(self.program.nodes | self.changed.nodes)[node] for node in in_one_only]
         looks_at_column = any(call.shows_items or any(map(call.names, warning.columns)) for call in calls)
-        if warning.node in in_one_only or (warning.is_of_labels and looks_at_column):
+        behind = in_one_only & (self.program.from_on([warning.node]) | self.changed.from_on([warning.node]))
+        feeds_function = any((self.program.nodes | self.changed.nodes)[node].has_function for node in behind)
+        is_of_receiver = feeds_function and not warning.is_of_labels and self.changed.has_senders(warning.node)
+        if warning.node in in_one_only or is_of_receiver or (warning.is_of_labels and looks_at_column):
             return True
         converted = (each for found in self._differences.values() for each in found if each.is_conversion)
         return any(not warning.columns.isdisjoint(self._columns_of(each)) for each in converted)
