@@ -156,7 +156,7 @@ class Comparison:
         return {node for node in nodes if self.program.nodes[node].kind != "sw.Latest"}
 
     def _fills_in(self, difference: Difference, sender: str) -> bool:
-        """Return whether a flat join has added None for a column, as it does once an input has shown that to its shard."""
+        """Return whether a flat join has added None for a column that an input has shown by now on its shard."""
         joins = (node for node, call in self.program.nodes.items() if "flat=True" in call.arguments)
         is_filled = (difference.old, difference.new) in ((None, LACKING), (LACKING, None))
         return is_filled and sender in self.program.from_on(joins)
