@@ -13,8 +13,8 @@ import sys
 from pathlib import PurePath
 from typing import Literal
 
-from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.installation import extra_command
+from streamweave_lab.masking.hiding import hide_undeclared
 from streamweave_lab.showing import Advice, show, show_error
 
 ProblemCode = Literal[

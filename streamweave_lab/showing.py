@@ -24,7 +24,7 @@ from traceback import format_exception, format_tb
 from types import FunctionType, MemberDescriptorType, NoneType
 from typing import Any
 
-from streamweave_lab.config.masking import hide_undeclared
+from streamweave_lab.masking.hiding import hide_undeclared
 
 # --- Values and errors: these functions never raise, and take no longer than the text they return needs ---
 

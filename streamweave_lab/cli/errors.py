@@ -19,7 +19,6 @@ from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.output import say
 from streamweave_lab.cli.service.early_signals import EndedBySignal
 from streamweave_lab.cli.streams import OUTPUT, output_lost
-from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.errors import (
     ConfigError,
     GraphError,
@@ -30,6 +29,7 @@ from streamweave_lab.errors import (
     StoreHeldError,
     StreamweaveError,
 )
+from streamweave_lab.masking.hiding import hide_undeclared
 from streamweave_lab.showing import did_you_mean, how_many, some_of
 from streamweave_lab.tracebacks.own_line import Owner, own_place, owner_of
 

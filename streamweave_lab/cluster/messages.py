@@ -26,11 +26,11 @@ from streamweave_lab.cluster.plan.hot_keys import Summary
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.cluster.user_code.gather import UserCode, pack_with_code
-from streamweave_lab.config.masking import environment_secrets_in
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.errors import GraphError
 from streamweave_lab.installation import VERSION
+from streamweave_lab.masking.hiding import environment_secrets_in
 from streamweave_lab.state.stores.database import TransactionalStore
 from streamweave_lab.state.stores.sqlite import SqliteStore
 from streamweave_lab.status.condition import Condition

@@ -31,11 +31,11 @@ from streamweave_lab.cluster.shard.pacing.pacer import Pacer
 from streamweave_lab.cluster.shard.store_proof import StoreProof
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.cluster.user_code.load import SentModules, other_installation
-from streamweave_lab.config.masking import remember
 from streamweave_lab.engine.events.event_log import KEPT
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.profiling.sources import SENT
 from streamweave_lab.errors import IllegalMoveError, user_failure
+from streamweave_lab.masking.hiding import remember
 from streamweave_lab.showing import show_error
 from streamweave_lab.status.document import EventStatus
 

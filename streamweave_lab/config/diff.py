@@ -16,12 +16,12 @@ from pydantic import BaseModel
 from streamweave_lab.config.aliases import fields_of
 from streamweave_lab.config.fields import Leaf, is_live
 from streamweave_lab.config.layers import where_from
-from streamweave_lab.config.masking import hide_in_values
 from streamweave_lab.config.messages import FieldProblem, short
 from streamweave_lab.config.model import Config, NoSettings, overridden_in, removed_settings
 from streamweave_lab.config.secrets import MASK, mask_secrets, same_value
 from streamweave_lab.config.tuning import AS_IN_THE_CODE, is_tuning, tuned_values
 from streamweave_lab.errors import ConfigError
+from streamweave_lab.masking.hiding import hide_in_values
 
 
 @dataclass(frozen=True)

@@ -24,12 +24,12 @@ from pydantic.json_schema import GenerateJsonSchema
 
 from streamweave_lab.config.aliases import fields_of
 from streamweave_lab.config.fields import Leaf, is_live, leaves, section
-from streamweave_lab.config.masking import hide_in_values
 from streamweave_lab.config.messages import FieldProblem, field_of, short, unknown_key
 from streamweave_lab.config.model import Config, live_fields_of
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.config.tuning import number_or_text, tuned_values
 from streamweave_lab.errors import ConfigError, user_failure
+from streamweave_lab.masking.hiding import hide_in_values
 
 Kind = Literal["integer", "number", "duration", "boolean", "choice", "text", "texts", "numbers", "json"]
 

@@ -15,8 +15,8 @@ import pytest
 from pydantic import BaseModel, SecretStr
 
 import streamweave_lab as sw
-from streamweave_lab.config.masking import MASK
 from streamweave_lab.errors import RunFailedError
+from streamweave_lab.masking.hiding import MASK
 from streamweave_lab.ops.logs.logs import log_to
 from streamweave_lab.runbooks.diagnosis.gathering import diagnose
 from tests.jupyter.conftest import Kernel

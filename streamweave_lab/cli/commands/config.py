@@ -29,8 +29,8 @@ from streamweave_lab.cli.options import (
 )
 from streamweave_lab.cli.output import put_json, put_table, say, settings, when
 from streamweave_lab.config.layers import place_of
-from streamweave_lab.config.masking import hide_in_values
 from streamweave_lab.errors import ConfigError
+from streamweave_lab.masking.hiding import hide_in_values
 
 if TYPE_CHECKING:
     from streamweave_lab.config.diff import Plan

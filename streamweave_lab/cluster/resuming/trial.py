@@ -13,7 +13,6 @@ from contextlib import contextmanager
 from streamweave_lab.cluster.moving import SavedRun
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.resuming.upgrade import redacted
-from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
@@ -30,6 +29,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement, placed
 from streamweave_lab.graph.source import Source
+from streamweave_lab.masking.hiding import hide_undeclared
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.tracebacks.masked_cause import masked_cause
 

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from math import inf
 
-from streamweave_lab.config.masking import hide_in_values
 from streamweave_lab.config.model import Config, has_file, live_fields_of
 from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -32,6 +31,7 @@ from streamweave_lab.engine.reconfigure.fitting import tunable_arguments
 from streamweave_lab.engine.replacing.notebook_edits import nodes_with_old_code
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import TimeOrigin
+from streamweave_lab.masking.hiding import hide_in_values
 from streamweave_lab.status.condition import readiness
 from streamweave_lab.status.diagnosis.bottleneck import bottleneck_fields
 from streamweave_lab.status.diagnosis.in_flight import work_ahead

@@ -8,7 +8,6 @@ from contextlib import closing, suppress
 from numbers import Integral
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.config.masking import MASK
 from streamweave_lab.engine.tracing.answers import ItemWay, ResultOrigin, SourceItem, origin_of, source_items_of, way_of
 from streamweave_lab.engine.tracing.finding import Finder
 from streamweave_lab.engine.tracing.steps import Recording, Step
@@ -16,6 +15,7 @@ from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.items.redaction import redact_item, show_item
 from streamweave_lab.grouping import grouped
+from streamweave_lab.masking.hiding import MASK
 from streamweave_lab.showing import DATES_BEGIN, how_many, some_of
 from streamweave_lab.views.display import picture_of
 

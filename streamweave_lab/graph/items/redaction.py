@@ -12,7 +12,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.errors import (
     CallTimeoutError,
     ConfigError,
@@ -26,6 +25,7 @@ from streamweave_lab.errors import (
     user_failure,
 )
 from streamweave_lab.graph.batch import Failure
+from streamweave_lab.masking.hiding import hide_undeclared
 from streamweave_lab.showing import Advice, error_chain, show_briefly, show_error, show_frames, show_traceback
 
 Redact = Callable[[str, Any], Any]

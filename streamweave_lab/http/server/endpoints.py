@@ -32,7 +32,6 @@ from starlette.responses import HTMLResponse, Response, StreamingResponse
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.form import Form, form_of
-from streamweave_lab.config.masking import hide_in_values
 from streamweave_lab.engine.questions.base import adapter
 from streamweave_lab.engine.verbs.requests import Body
 from streamweave_lab.engine.verbs.table import VerbRow
@@ -43,6 +42,7 @@ from streamweave_lab.http.server.event_stream import EventFeed
 from streamweave_lab.http.server.operations import Operation, Operations, ServableRun
 from streamweave_lab.http.server.table_threads import TableThreads
 from streamweave_lab.http.server.tokens import Token
+from streamweave_lab.masking.hiding import hide_in_values
 from streamweave_lab.ops.metrics import prometheus
 from streamweave_lab.recording.past import Past
 from streamweave_lab.showing import did_you_mean

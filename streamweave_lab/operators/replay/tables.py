@@ -22,10 +22,10 @@ from os import PathLike
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
-from streamweave_lab.config.masking import hide_undeclared
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.items.dict_rows import dict_builder
 from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.masking.hiding import hide_undeclared
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:

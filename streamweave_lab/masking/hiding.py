@@ -12,8 +12,8 @@ from collections.abc import Iterable, Iterator
 from functools import cache
 from typing import Any
 
-from streamweave_lab.config.spellings import Spellings
-from streamweave_lab.config.undeclared_secrets import NAME, PLACEHOLDER, is_secret_name
+from streamweave_lab.masking.spellings import Spellings
+from streamweave_lab.masking.undeclared_secrets import NAME, PLACEHOLDER, is_secret_name
 
 MASK = "**********"
 """Shown instead of a secret."""

@@ -6,7 +6,7 @@ from urllib.parse import quote, quote_plus
 import pytest
 
 from streamweave_lab.config import masking
-from streamweave_lab.config.masking import MASK, environment_secrets_in, hide_undeclared
+from streamweave_lab.masking.hiding import MASK, environment_secrets_in, hide_undeclared
 from streamweave_lab.showing import show
 
 KEY = "made/up+5f2c9a71d04b="

@@ -2,7 +2,7 @@
 
 import pytest
 
-from streamweave_lab.config.undeclared_secrets import holds_secret, is_secret_name
+from streamweave_lab.masking.undeclared_secrets import holds_secret, is_secret_name
 
 RANDOM = "a1B2c3D4e5F6g7H8i9J0k1L2"
 
