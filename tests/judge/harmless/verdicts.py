@@ -33,8 +33,8 @@ class Outcome(Enum):
     ROUNDED = "floats differ in their last digits"
     MERGED = "a node uses the order of a merge"
     WARNED = "CSV cells have another type, and a warning names that column or the node that gets them"
-    ZERO = "on shards, the column of a sum has 0 for 0.0"
-    CONVERTED = "a sink behind a new Select or test for missing values has the values of the cells that were text"
+    ZERO = "on shards, the column of a sum has an equal zero of another type: 0 for 0.0"
+    CONVERTED = "a new Select or test for missing values converts a sink's cells, and the Status names that column"
     DIAGNOSIS = "the DIAGNOSIS differs"
     ITEMS = "the ITEMS differ"
 
@@ -145,7 +145,7 @@ class Comparison:
             return Outcome.WARNED
         if difference.is_of_zeros and "shards=" in self.changed.run and self._is_of_a_sum(difference, sender):
             return Outcome.ZERO
-        if difference.is_conversion and self._asks_for_values(receiver):
+        if difference.is_conversion and self._asks_for_values(receiver) and self._is_reported(difference):
             return Outcome.CONVERTED
         return Outcome.ITEMS
 
@@ -178,6 +178,9 @@ class Comparison:
         is_untyped = any(call.is_csv_without_types for call in self.program.nodes.values())
         is_behind_step = bool(step) and not step.shows_items and receiver in self.changed.from_on(["idle"])
         return is_untyped and is_behind_step and not sink.has_function
+
+    def _is_reported(self, difference: Difference) -> bool:
+        return not self.after.guessed.isdisjoint(self._columns_of(difference))
 
     # --- Warnings about types ---
 

@@ -7,6 +7,7 @@ fused. So the items are noted where they enter a channel, of which neither the g
 from __future__ import annotations
 
 import asyncio
+import re
 import warnings
 from collections import defaultdict, deque
 from collections.abc import Iterator
@@ -55,6 +56,8 @@ class Seen:
     in_columns: set[str] = field(default_factory=set)
     said: dict[Said, str] = field(default_factory=dict)
     """The diagnosis, with the sentences of each part, one in a line."""
+    guessed: set[str] = field(default_factory=set)
+    """The columns whose guessed types the Status and `explain()` name."""
     has_failed: bool = False
 
     def items(self, port: str) -> list[Any]:
@@ -89,6 +92,8 @@ def watch(program: Program, inputs: dict[str, Any]) -> Seen:
         for said, sentence in _diagnosis(run.status()):
             by_variable = said._replace(node=variables.get(said.node, said.node))
             seen.said[by_variable] = f"{seen.said.get(by_variable, '')}\n{sentence}".lstrip()
+        for node in run.status().nodes:
+            seen.guessed.update(re.findall(r"(\w+): \w+", (node.detected_format or {}).get("types", "")))
         if program.ends_by_itself:  # how far a service has come depends on the clock
             _note_ports(seen, batches, variables)
             _note_sinks(seen, run, program)
