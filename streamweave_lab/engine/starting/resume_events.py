@@ -90,7 +90,8 @@ def watch_outer_state(run: Execution) -> None:
     state = OuterState(run.graph)
     for name, message in state.inherited(positions() if run.resume_from and run.resume_from.kept else None):
         run.events.add("data.state_inherited", message, level="warning", node=name)
-    run.before_halt(lambda: state.end(positions()))
+    if state.has_variables:
+        run.before_halt(lambda: state.end(positions()))
 
 
 def _announce_changes(run: Execution, resume: Resume) -> None:

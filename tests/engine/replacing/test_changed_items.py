@@ -225,6 +225,31 @@ def test_a_resume_gets_the_items_as_they_were(kind, store, tmp_path):
     assert kind == "KeyedStep" or data_warnings(*runs) == []
 
 
+@pytest.mark.parametrize("kind", ["Call", "threads"])
+def test_a_call_that_goes_on_after_the_failure_cannot_change_the_item_of_the_resume(kind):
+    has_begun, has_failed, has_changed = threading.Event(), threading.Event(), threading.Event()
+
+    def straggling(order):
+        if order["id"] == 0:
+            has_begun.wait(60)
+            raise ValueError
+        has_begun.set()
+        has_failed.wait(60)
+        convert(order)
+        has_changed.set()
+
+    async def main():
+        with suppress(RunFailedError):
+            await graph_of(STEPS[kind](straggling), orders(2)).start().done()
+        has_failed.set()
+        await asyncio.to_thread(has_changed.wait, 60)
+        run = graph_of(STEPS[kind](convert), orders(2)).start(resume=True)
+        await run.done()
+        return run["out"].items
+
+    assert asyncio.run(main()) == [0, 100]
+
+
 def test_a_resume_that_goes_back_into_a_changed_list_warns(tmp_path):
     rows = orders()
     graphs = graph_of(Keyed(failing_at(2, convert)), rows), graph_of(Keyed(convert), rows)

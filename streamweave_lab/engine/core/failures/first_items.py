@@ -43,5 +43,8 @@ class FirstItems:
         originals: dict[int, Any] = {}
         for items, imprint in reversed(self.records):  # an item that has come twice gets its first record
             is_unchanged = imprint.is_complete and imprint.matches(items)
-            originals.update(zip(map(id, items), items if is_unchanged else imprint.copy(otherwise=()), strict=False))
+            known = items if is_unchanged else ()
+            if self._overlaps or not is_unchanged:  # a call in a thread may yet change its item
+                known = imprint.copy(otherwise=known)
+            originals.update(zip(map(id, items), known, strict=False))
         return originals

@@ -95,6 +95,8 @@ class _Slot:
 class AsyncRunner(NodeRunner):
     """Runs at most `concurrency` calls at once. As many items again may wait for a worker, or to be sent."""
 
+    overlaps_batches = True
+
     def __init__(self, core: Turns, index: int, node: Node) -> None:
         super().__init__(core, index, node)
         self.slots: deque[_Slot] = deque()

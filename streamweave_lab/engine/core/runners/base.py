@@ -105,6 +105,9 @@ class RunnerBase:
     highest_rate = inf
     """The most items a second that its arguments allow, whatever speed was measured."""
 
+    overlaps_batches = False
+    """Whether the node takes a batch while calls for earlier ones go on."""
+
     works_apart = False
     """Whether the node can be busy without needing a turn, although it awaits nothing: a sink that has a thread."""
 
@@ -395,7 +398,7 @@ class RunnerBase:
         has_own_way = "reject" in overridden_hooks(self.node) and "reject" not in self.node.outputs
         self.stopper.stops_at_errors = not (self.outs.get("error") or is_supervised or has_own_way)
         if self.shows_items_to_user:
-            self.first_items = FirstItems(overlaps=self.node.awaits)
+            self.first_items = FirstItems(overlaps=self.overlaps_batches)
 
     @property
     def shows_items_to_user(self) -> bool:

@@ -67,6 +67,11 @@ class OuterState:
         self._at_start = self._look()
         _OPEN.add(self)
 
+    @property
+    def has_variables(self) -> bool:
+        """Whether the nodes have anything outside themselves that they could change."""
+        return bool(self._at_start)
+
     def inherited(self, positions: Mapping[str, int] | None = None) -> Iterator[tuple[str, str]]:
         """Yield the name and a warning for each node that begins with leftovers. A resume gives its `positions`."""
         found = []
