@@ -108,24 +108,24 @@ def install(environment: Path) -> None:
     note.write_text(fingerprint(), encoding="ascii")
 
 
-def start(environment: Path, *options: str) -> int:
+def start(environment: Path, *options: str) -> None:
     """Hand over to `streamweave-lab quickstart`, which gets the signals and decides the exit code."""
     command = [program(environment, "streamweave-lab"), "quickstart", *options]
     # So `!pip` and `!streamweave-lab` in a notebook mean those of the environment.
     os.environ["PATH"] = os.pathsep.join([str(Path(command[0]).parent), *os.get_exec_path()])
-    if sys.platform != "win32":
-        os.execv(command[0], command)  # noqa: S606 - our own command
-    # Windows cannot replace a process. Its Ctrl-C reaches both, and this one must wait until the other has drained.
-    signal.signal(signal.SIGINT, lambda *_: None)
-    return subprocess.call(command)  # noqa: S603 - our own command
+    if sys.platform == "win32":
+        # Windows cannot replace a process. Its Ctrl-C reaches both, and this one must wait until the other has drained.
+        signal.signal(signal.SIGINT, lambda *_: None)
+        sys.exit(subprocess.call(command))  # noqa: S603 - our own command
+    os.execv(command[0], command)  # noqa: S606 - our own command
 
 
-def main(*options: str) -> int:
-    """Install what is missing, run the quickstart, and return its exit code."""
+def main(*options: str) -> None:
+    """Install what is missing, and run the quickstart."""
     check_python()
     if {"-h", "--help"} & {*options}:
         sys.stdout.write(__doc__)
-        return 0
+        return
     for file in DECLARATIONS:
         if not file.exists():
             sys.exit(f"{file} is missing. Get the whole project, and run the quickstart.py in its folder.")
@@ -133,9 +133,9 @@ def main(*options: str) -> int:
         install(ROOT / ".venv")
     except KeyboardInterrupt:
         say("The installation was interrupted. Run this command again to complete it.")
-        return INTERRUPTED
-    return start(ROOT / ".venv", *options)
+        sys.exit(INTERRUPTED)
+    start(ROOT / ".venv", *options)
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+    main(*sys.argv[1:])
