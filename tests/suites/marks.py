@@ -1,7 +1,7 @@
 """A plugin that says which command of `tests/run` has a test, and in which order and process it runs.
 
-The first of the marks `soak`, `long` and `systems` that a test has names its suite. A test with none of them is in the
-first command. So no test can be left out.
+The first of the marks `soak`, `long` and `systems` that a test has names its suite, and `costly` counts as `systems`.
+A test with none of them is in the first command. So no test can be left out.
 """
 
 from typing import Any

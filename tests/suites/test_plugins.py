@@ -117,3 +117,22 @@ def test_a_notebook_gets_the_users_time_zone_but_not_their_kernel_or_settings(se
     )
     users = {"IPYTHONDIR": str(home / ".ipython"), "JUPYTER_PATH": str(home / "jupyter"), "VIRTUAL_ENV": str(home)}
     assert "2 passed" in session("--nbval-kernel-name=python3", TZ="Asia/Tokyo", **users)
+
+
+def test_noted_costs_mark_the_costly_functions_and_leave_the_others_of_the_list(session, tmp_path):
+    (tmp_path / "test_a.py").write_text("""
+import time, pytest
+
+@pytest.mark.parametrize("number", [1, 2])
+def test_busy(number):
+    end = time.process_time() + 0.2
+    while time.process_time() < end: ...
+
+def test_not_measured(): ...
+def test_new(): ...
+""")
+    (listed := tmp_path / "tests/suites/costly.txt").parent.mkdir(parents=True)
+    listed.write_text("test_a.py\n    test_gone\n    test_not_measured\n")
+    session("--note-costs", "-n", "1", "-k", "busy")
+    assert listed.read_text().splitlines()[1:] == ["test_a.py", "    test_busy", "    test_not_measured"]
+    assert selected(session, "-m", "not costly") == ["test_a.py::test_new"]
