@@ -5,7 +5,7 @@ from urllib.parse import quote, quote_plus
 
 import pytest
 
-from streamweave_lab.config import masking
+from streamweave_lab.masking import hiding
 from streamweave_lab.masking.hiding import MASK, environment_secrets_in, hide_undeclared
 from streamweave_lab.showing import show
 
@@ -15,7 +15,7 @@ KEY = "made/up+5f2c9a71d04b="
 @pytest.fixture(autouse=True)
 def _nothing_remembered(monkeypatch):
     for name, empty in (("variables", {}), ("spellings", {}), ("longest_first", ())):
-        monkeypatch.setattr(masking._Environment, name, empty)
+        monkeypatch.setattr(hiding._Environment, name, empty)
 
 
 @pytest.mark.parametrize(
@@ -115,7 +115,7 @@ def test_the_beginning_of_a_secret_is_masked_where_a_text_is_cut(monkeypatch):
 
 
 def test_only_so_many_former_values_are_kept(monkeypatch):
-    monkeypatch.setattr(masking, "_MOST_FORMER", 2)
+    monkeypatch.setattr(hiding, "_MOST_FORMER", 2)
     tokens = [f"made-up-{number}" for number in range(4)]
     for token in tokens:
         monkeypatch.setenv("SHOP_TOKEN", token)
