@@ -35,7 +35,7 @@ async def one_row_and_silence() -> AsyncIterator[int]:
     await asyncio.sleep(3600)
 
 
-def test_a_quick_drain_makes_one_status_and_besides_it_passes_at_most_32_files_with_110_returns() -> None:
+def test_a_quick_drain_makes_one_status_and_besides_it_passes_at_most_31_files_with_109_returns() -> None:
     way = Way()
 
     async def main() -> None:
@@ -49,11 +49,11 @@ def test_a_quick_drain_makes_one_status_and_besides_it_passes_at_most_32_files_w
             sys.setprofile(None)
 
     run_virtual(main())
-    # The virtual loop and its clock are no part of a real drain.
-    of_the_test = ("clock.py", "engine/starting/", "testing/")
+    # The virtual loop and its clock are no part of a real drain. The way through masking depends on the environment.
+    of_the_test = ("clock.py", "engine/starting/", "masking/", "testing/")
     visits = [file for file, _ in groupby(file for file in way.files if not file.startswith(of_the_test))]
     files = set(visits)
     assert way.statuses == 1
     assert "engine/readings/diagnosis.py" not in files
-    assert len(files) <= 32
-    assert len(visits) - len(files) <= 110
+    assert len(files) <= 31
+    assert len(visits) - len(files) <= 109

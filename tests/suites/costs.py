@@ -2,19 +2,20 @@
 
 The functions in `costly.txt` get the mark `costly`. `--note-costs` measures the selected tests, and corrects their
 lines in that list. A test that the list lacks, such as a new or renamed one, is in the first command.
+Every notebook takes seconds, so only the first lesson stays there.
 """
 
-import os
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 LIST = "tests/suites/costly.txt"
 MOST_FOR_A_CASE, MOST_FOR_ALL_CASES = 0.1, 1.0
-"""Seconds of processor time."""
+"""Seconds."""
+_FIRST_LESSON = "01_quickstart.ipynb"
 _HEAD = "# `pytest --note-costs` writes this list; see costs.py.\n"
 
 
@@ -38,46 +39,33 @@ def _write(root: Path, functions: Iterable[str]) -> None:
     (root / LIST).write_text("".join(lines), encoding="utf-8")
 
 
-def correct(root: Path, costs: Mapping[str, list[float]]) -> None:
-    """Decide anew about the functions whose cases have these costs."""
+def correct(root: Path, seconds_by_test: Mapping[str, float]) -> None:
+    """Decide anew about the functions of these tests."""
+    costs = defaultdict(list)
+    for test, seconds in seconds_by_test.items():
+        costs[_function_of(test)].append(seconds)
     costly = {
         name for name, cases in costs.items() if sum(cases) > min(MOST_FOR_ALL_CASES, MOST_FOR_A_CASE * len(cases))
     }
     _write(root, read(root) - costs.keys() | costly)
 
 
-def _function_of(item: pytest.Item) -> str:
-    return f"{item.parent.nodeid}::{getattr(item, 'originalname', item.name)}"
-
-
-def _processor_seconds() -> float:
-    return sum(os.times()[:4])  # with the processes that have ended
+def _function_of(test: str) -> str:
+    """Return the id of a test without its parameters, and without the group that `--dist loadgroup` appends."""
+    return re.split(r"[\[@]", test, maxsplit=1)[0]
 
 
 class _Measuring:
-    """With `-n`, the costs travel to the first process in the reports."""
-
     def __init__(self) -> None:
-        self._costs: dict[str, list[float]] = defaultdict(list)
-        self._began = 0.0
-
-    def pytest_runtest_logstart(self) -> None:
-        self._began = _processor_seconds()
-
-    @pytest.hookimpl(wrapper=True)
-    def pytest_runtest_makereport(self, item: pytest.Item) -> Any:
-        report = yield
-        if report.when == "teardown" and not any(map(item.get_closest_marker, ("systems", "long"))):
-            report.cost = [_function_of(item), _processor_seconds() - self._began]
-        return report
+        self._seconds: dict[str, float] = defaultdict(float)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        if hasattr(report, "cost"):
-            self._costs[report.cost[0]].append(report.cost[1])
+        if "systems" not in report.keywords and "long" not in report.keywords:
+            self._seconds[report.nodeid] += report.duration
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        if not hasattr(session.config, "workerinput"):
-            correct(session.config.rootpath, self._costs)
+        if not hasattr(session.config, "workerinput"):  # with `-n`, the first process gets all reports
+            correct(session.config.rootpath, self._seconds)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -93,5 +81,6 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     costly = read(config.rootpath)
     for item in items:
-        if _function_of(item) in costly:
+        is_costly_notebook = item.path.suffix == ".ipynb" and item.path.name != _FIRST_LESSON
+        if is_costly_notebook or _function_of(item.nodeid) in costly:
             item.add_marker(pytest.mark.costly)
