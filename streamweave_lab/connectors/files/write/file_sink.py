@@ -7,7 +7,7 @@ Subclasses do the writing.
 
 `mode` says what a run that is not resumed does with old files: "new" refuses them, "append" keeps them, and "replace"
 deletes them. That applies only to the sink's `OwnFiles`. Files of shards on which the sink no longer runs are the job
-of the lowest shard.
+of the lowest shard, or of the sink on one loop.
 """
 
 from __future__ import annotations
@@ -173,7 +173,8 @@ class FileSink(DestinationSink):
         """Return the files that may be this copy's job, each with the object that can prove it."""
         shards = self._placement.shards if self._placement else frozenset()
         current = () if self._shard is None else shards
-        has_former_shards = bool(shards) and self._shard in (None, min(shards))  # only one copy deals with those
+        is_first_copy = bool(shards) and self._shard in (None, min(shards))
+        has_former_shards = is_first_copy or self._placement is None  # only one copy deals with those
         shard_by_file = files_by_shard(self._as_it_was_on(None)._full_path())
         own_by_shard = {
             shard: OwnFiles(self._as_it_was_on(shard))

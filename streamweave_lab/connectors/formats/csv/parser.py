@@ -193,13 +193,14 @@ class CSVParser(GuessingParser[Any]):
         spaced = {
             text for text in (*named, *self._options.texts) if text[:1] == " " and text.strip() not in ("", *named)
         }
-        if not is_earlier_run and all(map(spaced.isdisjoint, rows)):
+        wanted = sorted(spaced.intersection(cell for row in rows for cell in row))
+        if not (is_earlier_run or wanted):
             return True
         self.findings.keep_spaces()
+        reason = f"the graph has the text {wanted[0]!r}" if wanted else "this run has begun with them"
         text = (
-            f"the spaces after the delimiters of {self.path} stay in its names and cells, because the graph has a text "
-            f"with such a space, or an earlier release began this run; give skip_spaces=False to confirm that, or "
-            f"skip_spaces=True to drop them in a new run"
+            f"the spaces after the delimiters of {self.path} stay in its names and cells, because {reason}; give "
+            f"skip_spaces=False to confirm that, or skip_spaces=True to drop them in a new run"
         )
         self.findings.warn("source.spaces_kept", text, about="")
         return False

@@ -105,6 +105,23 @@ def test_runs_that_follow_each_other_leave_other_files_unchanged(tmp_path, seed)
         folder.litter()
 
 
+@pytest.mark.filterwarnings("ignore:.*cannot prove that it wrote")
+@pytest.mark.one_case_in(3)
+@pytest.mark.parametrize("seed", range(10))
+def test_the_mode_of_a_run_on_one_loop_applies_to_the_files_of_earlier_shards(tmp_path, seed):
+    folder, settings = drawn(tmp_path, seed)
+
+    def graph(rows, mode):
+        path = sw.Replay("numbers", rows) >> sw.Reduce("newest", lambda _, row: row, initial=None, key="n")
+        return sw.Graph("g", path >> folder.sink(**settings | {"mode": mode}))
+
+    graph(numbered(10), "new").run_to_end(shards=3)
+    with pytest.raises(sw.errors.RunFailedError, match=r"rows\.shard-"):
+        graph(numbered(10, 20), "new").run_to_end()
+    graph(numbered(20, 30), "replace").run_to_end()
+    assert folder.numbers() == [*range(20, 30)]
+
+
 @pytest.mark.one_case_in(23)
 @pytest.mark.parametrize("seed", range(120))
 def test_crashes_and_resumes_leave_files_unchanged_that_appear_at_any_time(tmp_path, seed):
