@@ -22,6 +22,7 @@ from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.fields.fields import ENVELOPE_NAMES, nearest_names
 from streamweave_lab.graph.items.item_fields import MAPPINGS, fields_of
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
+from streamweave_lab.masking.hiding import hide_undeclared
 from streamweave_lab.showing import show
 
 _MAX_DEPTH = 50
@@ -77,7 +78,7 @@ def to_jsonable(value: Any, *, base64: bool = False) -> Any:
     if isinstance(value, BaseModel):
         return value.model_dump(mode="json")
     if isinstance(value, BaseException):
-        return show(value, _MAX_REPR_LENGTH)
+        return hide_undeclared(show(value, _MAX_REPR_LENGTH))
     if base64 and isinstance(value, bytes | bytearray):
         return b64encode(value).decode()
     return _scalar_to_jsonable(value)

@@ -111,6 +111,20 @@ def test_a_planted_key_is_in_no_output_and_the_sinks_have_it(tmp_path, keeps_fai
         assert run["all"].items == [failure.item for failure in run["bad"].items] == ITEMS
 
 
+def test_the_error_of_a_refused_item_is_masked_in_files_and_dataframes(tmp_path):
+    def refuse(town):
+        raise ValueError(f"http://127.0.0.1/{town}?api_key={KEY}")
+
+    ask = sw.Map("ask", refuse)
+    files = sw.connectors.JSONLinesFile("lines", tmp_path / "a.jsonl"), sw.connectors.CSVFile("csv", tmp_path / "a.csv")
+    refused = [ask.error >> sink for sink in (*files, sw.Collect("bad"))]
+    run = sw.Graph("towns", sw.Replay("rows", ["ayton"]) >> ask >> sw.Count("out"), *refused).run_to_end()
+    texts = {sink.name: sink.path.read_text() for sink in files} | {"frame": run["bad"].to_pandas().to_csv()}
+    assert leaks(texts) == {}
+    assert all(f"ayton?api_key={MASK}" in text for text in texts.values())
+    assert KEY in str(run["bad"].items[0].error)
+
+
 class Count(BaseModel):
     n: int
 

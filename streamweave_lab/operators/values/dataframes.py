@@ -29,6 +29,7 @@ from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, to_cell_value
 from streamweave_lab.graph.items.redaction import Redact, show_item
+from streamweave_lab.masking.hiding import hide_undeclared
 from streamweave_lab.operators.contents.facts import Shown
 from streamweave_lab.operators.contents.state_views import WithStateViews, rows_of
 from streamweave_lab.operators.reduce import no_key
@@ -37,6 +38,8 @@ from streamweave_lab.operators.values.copies import copy_state
 from streamweave_lab.operators.windows.folds.folds import WindowResult
 from streamweave_lab.operators.windows.folds.result_rows import as_datetime
 from streamweave_lab.operators.windows.window_state import Pane
+from streamweave_lab.showing import show_text
+from streamweave_lab.tracebacks.masked_cause import masked_cause
 
 Table = dict[Any, list[Any]]
 """The values of each column."""
@@ -214,6 +217,8 @@ def _row(item: Any, to_datetime: Callable[[float], datetime | None]) -> dict[Any
         with suppress(ValueError):  # an item may have failed because of its time
             row["time"] = None if item.time is None else to_datetime(item.time)
         row |= details_of(item, _fields_of_refused(item.item, to_datetime))
+        if isinstance(item.error, BaseException) and (text := show_text(item.error)) != hide_undeclared(text):
+            row["error"] = masked_cause(item.error, hide_undeclared)  # a notebook would show and save the secret
     return row
 
 
