@@ -6,6 +6,7 @@ each run for the sake of the few that fail. So the copies end after `FIRST_ITEMS
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import Any
 
 from streamweave_lab.operators.values.imprints import Imprint
@@ -30,7 +31,7 @@ class FirstItems:
         if not self._overlaps:
             self.records.clear()
         first = items[: max(0, self.room)] if type(items) is list else []  # columns never change
-        if self._work_left > 0 and not SCALARS.issuperset(map(type, first)):
+        if self._work_left > 0 and not _are_constant(first):
             imprint = imprint_of_items(first, self._work_left)
             self._work_left -= imprint.work
             self.records.append((first, imprint))
@@ -48,3 +49,11 @@ class FirstItems:
                 known = imprint.copy(otherwise=known)
             originals.update(zip(map(id, items), known, strict=False))
         return originals
+
+
+def _are_constant(items: list[Any]) -> bool:
+    """Return whether a glance shows that items cannot change: they are scalars, or tuples of scalars."""
+    kinds = set(map(type, items))
+    if all(issubclass(kind, tuple) and not kind.__dictoffset__ for kind in kinds):
+        kinds = set(map(type, chain.from_iterable(map(tuple.__iter__, items))))
+    return kinds <= SCALARS
