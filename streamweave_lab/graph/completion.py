@@ -29,7 +29,7 @@ def complete_nodes() -> None:
 
 
 def add_completion(shell: Any, identifier: str, kind: str, find: Callable[[str], tuple[str, list[str]]]) -> None:
-    """Let `shell` offer what `find` returns for a line: its unfinished word, and the words that it could become.
+    """Add a completion to `shell`. `find` returns a line's unfinished word, and the words that it could become.
 
     This replaces an earlier completion with the same `identifier`. Before IPython 8.6 it does nothing.
     """

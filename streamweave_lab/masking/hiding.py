@@ -50,7 +50,7 @@ class _Environment:
 
     variables: dict[Any, Any] = {}  # noqa: RUF012 - the class is the one instance
     """All variables at the last look."""
-    spellings: dict[str, Spellings] = {}  # noqa: RUF012
+    spellings: dict[str, Spellings] = {}  # noqa: RUF012 - the class is the one instance
     """By secret, the oldest first."""
     longest_first: tuple[Spellings, ...] = ()
     """One secret may contain another."""

@@ -49,7 +49,7 @@ def test_a_quick_drain_makes_one_status_and_besides_it_passes_at_most_31_files_w
             sys.setprofile(None)
 
     run_virtual(main())
-    # The virtual loop and its clock are no part of a real drain. The way through masking depends on the environment.
+    # A real drain has no virtual loop or clock. The way through masking depends on the environment.
     of_the_test = ("clock.py", "engine/starting/", "masking/", "testing/")
     visits = [file for file, _ in groupby(file for file in way.files if not file.startswith(of_the_test))]
     files = set(visits)

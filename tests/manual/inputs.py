@@ -11,7 +11,7 @@ import streamweave_lab as sw
 from streamweave_lab import connectors as c
 
 BAD = "?bad?"
-"""It is no row, number, time or JSON. A graph of texts may take it as a good item."""
+"""This item is not a row, a number, a time or JSON. A graph of texts may take it as a good item."""
 
 
 def _with_bad(items):

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan
 
 _Key = frozenset[str] | Callable[[Any], Any] | None
-"""What items have in common if their order matters: fields, or the value of a function. None if that is not known."""
+"""The key within which the order of items matters: fields, or a function. None if the key is unknown."""
 
 
 class _Way(NamedTuple):
@@ -141,7 +141,7 @@ def _key_of(graph: Graph, node: Node, port: str) -> _Key:
     picks = [each for each in picks if each is not None]
     if all(map(names_of, picks)):
         return frozenset(name for each in picks for name in names_of(each) or ())
-    return picks[-1]  # type: ignore[no-any-return]
+    return picks[-1]  # type: ignore[no-any-return]  # a key function, which its node does not type
 
 
 def _key_before(sender: Facts, key: _Key) -> _Key:

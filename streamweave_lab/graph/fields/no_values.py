@@ -29,7 +29,7 @@ _REFUSED_METHODS = (
     *("__lt__", "__le__", "__gt__", "__ge__", "__neg__", "__abs__", "__invert__", "__round__"),
     *("cast", "fill_null", "is_in", "is_null", "round"),
 )
-"""What an expression has, so that users may try it on an aggregate."""
+"""The operators and methods of an expression, which users may also try on an aggregate."""
 
 
 class NoValue(ABC):  # noqa: B024 - classes are only registered with it

@@ -240,7 +240,7 @@ def _stand_in(module: str, qualname: str, base: type) -> type:
 
 
 def _reduced(error: BaseException) -> tuple[Any, ...]:
-    """Let pickle and `copy` take an exception of a stand-in, which they could not find by its name."""
+    """Tell pickle and `copy` how to rebuild an exception. They cannot find a stand-in class by its name."""
     from streamweave_lab.state.codec.codec import decode, encode  # it imports this module
 
     return decode, (encode(error),)

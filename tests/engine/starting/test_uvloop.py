@@ -1,4 +1,4 @@
-"""What leans on the inside of asyncio's loop also works on uvloop. Its timers are in tests/engine/test_timers.py."""
+"""Features that use the internals of asyncio's loop also work on uvloop. test_timers.py tests its timers."""
 
 from __future__ import annotations
 
@@ -94,6 +94,7 @@ def test_a_run_that_always_has_work_leaves_the_loop_its_timers() -> None:
 def test_a_node_that_blocks_the_loop_is_named_and_the_server_answers() -> None:
     async def main() -> None:
         rows, naps = sw.Replay("rows", range(10**6), every=0.01), list[float]()
+        # Only a real sleep blocks a real loop.
         run = sw.Graph("stall", rows >> sw.ForEach("nap", lambda _: time.sleep(naps.pop()) if naps else None)).start()
         server = run.serve()
         await asyncio.sleep(2 * BEAT_SECONDS)  # the imports of the server may have blocked the loop too
