@@ -122,7 +122,10 @@ def run_to_end(
 
         has_state_options = store is not None or bool(resume) or allow_changed or at_end != "close"
         if has_state_options or not deterministic:
-            raise ValueError(f"graph {graph.name!r}: shards= cannot be used with the other options of run_to_end")
+            raise ValueError(
+                f"graph {graph.name!r}: shards= cannot be used with the other options of run_to_end; leave them out, "
+                "or use graph.start(workers=2, store=…) for shards that keep their state"
+            )
         run = run_shards_to_end(graph, config, shards)
         losses = run.status().losses
         if leftovers := leftovers_text(losses, is_orderly=True):  # these shards have no coordinator to warn

@@ -68,13 +68,13 @@ class _Slot:
     """When its call began."""
     timeout: float | None
     """The node's timeout at that moment."""
-    original: Original
-    """The item before its call. It is set only where calls are repeated."""
 
     def __init__(
         self, item: Any, time: float | None, mark: tuple[Channel, Watermark | Barrier] | None = None, came: float = 0.0
     ) -> None:
         self.item = item
+        self.original: Original | None = None
+        """The item before its call, where calls are repeated."""
         self.time = time
         self.mark = mark
         """The watermark or barrier with the channel that brought it; None for an item."""
@@ -243,8 +243,8 @@ class AsyncRunner(NodeRunner):
 
     def originals(self) -> dict[int, Any]:
         """Also return the items that were recorded for another attempt."""
-        recorded = [slot for slot in self.slots if hasattr(slot, "original") and slot.original.is_whole]
-        return super().originals() | {id(slot.item): slot.original.value(is_in_use=True) for slot in recorded}
+        recorded = {id(slot.item): slot.original for slot in self.slots if slot.original and slot.original.is_whole}
+        return super().originals() | {key: original.value(is_in_use=True) for key, original in recorded.items()}
 
     def _batch_of(self, slot: Any) -> Batch:
         return Batch([slot.item], None if slot.time is None else [slot.time])

@@ -40,7 +40,7 @@ _SECONDS_BETWEEN_LOSSES = 1.0
 class _Slot:
     """A batch that was taken in, and its results. Several small ones are sent to a worker together."""
 
-    __slots__ = ("batch", "came", "channel", "done", "error", "failed", "mark", "out")
+    __slots__ = ("batch", "came", "channel", "done", "error", "failed", "mark", "original", "out")
 
     def __init__(self, batch: Batch, channel: Channel, came: float) -> None:
         self.batch = batch
@@ -48,7 +48,7 @@ class _Slot:
         self.came = came
         """When the batch was taken in."""
         self.done = False
-        self.mark = self.error = None  # the base class reads these of every slot
+        self.mark = self.error = self.original = None  # the base class reads these of every slot
         self.out: list[Any] = []
         self.failed: list[tuple[int, BaseException]] = []
         """The index and the error of each item that failed."""

@@ -150,7 +150,7 @@ class AsyncRetryRunner(AsyncRunner, WaitingRunner):
         retries = [slot for slot in ready if slot in self.node._in_flight]
         settled = []
         for slot in ready:
-            if slot.error is not None and hasattr(slot, "original"):
+            if slot.error is not None and slot.original is not None:
                 slot.item = self.node._item_again(slot.original, is_in_use=slot.is_timed_out)
             will_retry = self.node._end_attempt(slot, slot.item, slot.time, slot.error)
             if not will_retry:

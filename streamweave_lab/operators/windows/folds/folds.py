@@ -131,8 +131,9 @@ class Fold(Aggregate, Generic[I, V]):
     def _as_written(self) -> str:
         if self.name == "count" and self.of is None:
             return "sw.count()"
-        takes_more = self.name in ("quantiles", "max_by", "min_by") or expression_of(self.of) is None
-        return f"sw.{self.name or 'Fold'}(…)" if takes_more else written(self.name, self.of)  # type: ignore[arg-type]
+        if self.of is None or expression_of(self.of) is None or self.name in ("quantiles", "max_by", "min_by"):
+            return f"sw.{self.name or 'Fold'}(…)"
+        return written(self.name, self.of)
 
 
 def is_users_fold(how: Fold[Any, Any]) -> bool:
@@ -368,7 +369,7 @@ def min_by(by: Any, pick: Any = None) -> Fold[Any, Any]:
     return _item_with("min_by", by, pick)
 
 
-def written(name: str, f: Callable[[Any], Any]) -> str:
+def written(name: str, f: Callable[..., Any]) -> str:
     """Return a fold as a program writes it, for messages."""
     expression = expression_of(f)
     if expression is None:

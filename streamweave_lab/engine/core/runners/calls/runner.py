@@ -288,12 +288,12 @@ class CallRunner(OvertakingRunner):
 
     def _undo_changes(self, failed: _Attempt) -> None:
         for slot in failed.members:
-            if hasattr(slot, "original"):
+            if slot.original is not None:
                 slot.item = self.node._item_again(slot.original, is_in_use=failed.is_timed_out)
 
     def _has_unrecorded_calls(self) -> bool:
         members = (slot for attempt in self._begun for slot in attempt.members)
-        return any(not hasattr(slot, "original") and is_mutable(slot.item) for slot in members)
+        return any(slot.original is None and is_mutable(slot.item) for slot in members)
 
     def _try_later(self, failed: Any) -> bool:
         """Obey the Retry-After of a failed attempt. Return whether its items get another one."""
