@@ -8,15 +8,18 @@ longer has. `damaged`, `differs`, `closed` and `changed` are finished texts for 
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.snapshots.capture import UNSAVED
-from streamweave_lab.engine.core.snapshots.code_marks import nodes_with_new_code
+from streamweave_lab.engine.core.snapshots.code_marks import code_at_the_start, nodes_with_new_code
 from streamweave_lab.engine.core.snapshots.outer_state import OuterState
 from streamweave_lab.engine.core.snapshots.own_state import as_attributes, left_by_earlier_runs
 from streamweave_lab.engine.readings.read_losses import read_earlier_losses
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell, what_changed, what_is_new
 from streamweave_lab.engine.starting.begin_sinks import loss_warnings
+from streamweave_lab.graph.code.definitions import Definitions
+from streamweave_lab.graph.walks import sources_before
 from streamweave_lab.status.losses import losses_text
 
 if TYPE_CHECKING:
@@ -84,14 +87,22 @@ def warn_of_inherited_state(run: Execution) -> None:
 def watch_outer_state(run: Execution) -> None:
     """Warn of the state that earlier runs and trials have left outside the nodes, and note what this run leaves."""
 
-    def positions() -> dict[str, int]:
-        return {runner.node.name: runner.source.position for runner in run.core.sources}
+    def positions(by_source: Mapping[str, int | None]) -> dict[str, int]:
+        """Return for each watched node how many items the sources before it have read, or for a source itself."""
+        reaching = {name: [name, *(each.name for each in sources_before(run.graph, name))] for name in state.names}
+        return {name: sum(by_source.get(each) or 0 for each in sources) for name, sources in reaching.items()}
 
-    state = OuterState(run.graph)
-    for name, message in state.inherited(positions() if run.resume_from and run.resume_from.kept else None):
+    def end() -> None:
+        state.end(positions({runner.node.name: runner.source.position for runner in run.core.sources}))
+
+    code = Definitions(run.graph)
+    code_at_the_start(run.core, code)
+    state = OuterState(run.graph, code)
+    saved = {name: each.position for name, each in run.resume_from.kept.items()} if run.resume_from else {}
+    for name, message in state.inherited(positions(saved) if saved else None):
         run.events.add("data.state_inherited", message, level="warning", node=name)
-    if state.has_variables:
-        run.before_halt(lambda: state.end(positions()))
+    if state.names:
+        run.before_halt(end)
 
 
 def _announce_changes(run: Execution, resume: Resume) -> None:

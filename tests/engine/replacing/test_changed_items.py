@@ -3,6 +3,7 @@
 import asyncio
 import json
 import threading
+import warnings
 from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass
@@ -264,6 +265,16 @@ def test_the_last_of_the_first_items_is_copied_in_a_chain_of_quick_nodes_too():
 
     _, run = one_after_the_other(graph(failing_at(FIRST_ITEMS - 1, convert)), graph(convert))
     assert run["out"].items == [100 * n for n in range(2 * FIRST_ITEMS)]
+
+
+def test_a_tuple_that_can_change_behind_constant_ones_comes_as_it_was_or_is_warned_of():
+    def graph(f):
+        rows = sw.Replay("rows", range(200)) >> sw.Map("make", lambda n: (n, orders()[2] if n == 199 else None))
+        return sw.Graph("g", rows >> sw.Map("f", lambda pair: pair[1] and f(pair[1])) >> sw.Collect("out"))
+
+    with warnings.catch_warnings(action="ignore"):
+        first, second = one_after_the_other(graph(failing_at(2, convert)), graph(convert))
+    assert second["out"].items[-1] == 200 or "f gets (199" in data_warnings(first)[0]
 
 
 def failure_of(graph):

@@ -14,6 +14,7 @@ from streamweave_lab.operators.values.originals import MAX_WORK, imprint_of_item
 from streamweave_lab.operators.values.value_shapes import SCALARS
 
 FIRST_ITEMS = 1000
+_SAMPLED_TUPLES = 8
 
 
 class FirstItems:
@@ -31,7 +32,7 @@ class FirstItems:
         if not self._overlaps:
             self.records.clear()
         first = items[: max(0, self.room)] if type(items) is list else []  # columns never change
-        if self._work_left > 0 and not _are_constant(first):
+        if self._work_left > 0 and not _seem_constant(first):
             imprint = imprint_of_items(first, self._work_left)
             self._work_left -= imprint.work
             self.records.append((first, imprint))
@@ -51,9 +52,12 @@ class FirstItems:
         return originals
 
 
-def _are_constant(items: list[Any]) -> bool:
-    """Return whether a glance shows that items cannot change: they are scalars, or tuples of scalars."""
+def _seem_constant(items: list[Any]) -> bool:
+    """Return whether the items are scalars, or tuples of which the first few have only scalars.
+
+    A later tuple that can change after all then has no copy, and gets the warning.
+    """
     kinds = set(map(type, items))
     if all(issubclass(kind, tuple) and not kind.__dictoffset__ for kind in kinds):
-        kinds = set(map(type, chain.from_iterable(map(tuple.__iter__, items))))
+        kinds = set(map(type, chain.from_iterable(map(tuple.__iter__, items[:_SAMPLED_TUPLES]))))
     return kinds <= SCALARS

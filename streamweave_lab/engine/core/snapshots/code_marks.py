@@ -25,10 +25,13 @@ _AT_THE_START: WeakKeyDictionary[Turns, dict[str, str]] = WeakKeyDictionary()
 """The fingerprints of each run, by its core: the scheduler that has its graph."""
 
 
-def code_at_the_start(core: Turns) -> Mapping[str, str]:
-    """Return the fingerprint of each node's code. They are made at the first call, which is when the run begins."""
+def code_at_the_start(core: Turns, code: Definitions | None = None) -> Mapping[str, str]:
+    """Return the fingerprint of each node's code. They are made at the first call, which is when the run begins.
+
+    A caller that has just read the graph's `code` passes it, so that it is not read twice.
+    """
     if core not in _AT_THE_START:
-        _AT_THE_START[core] = Definitions(core.graph).fingerprints()
+        _AT_THE_START[core] = (code or Definitions(core.graph)).fingerprints()
     return _AT_THE_START[core]
 
 

@@ -33,6 +33,8 @@ GLANCE = 1_000_000
 """The work of one checksum, which takes about a millisecond. Of a larger value it sees the length and the beginning."""
 _WATCHED_ITEMS = 1000
 _SMALL_BYTES = 1000
+_LAST_POSITION = 2**63
+"""Stands for a position that a resume does not know. Only what a trial has left concerns it then."""
 _REMEDY = "reset that before each run, or keep it in a sw.Step that sets it up in opened(); a cache may stay"
 
 _Key = tuple[int, str]
@@ -49,7 +51,7 @@ class _Variable(NamedTuple):
 class _Left(NamedTuple):
     checksum: int
     until: float
-    """A resume is concerned if it begins before this position of a source. Other nodes count as position 0."""
+    """The node's *position*: how many items its sources had read. A resume from an earlier one repeats items."""
     owner: Any
     """Kept if it is small and has no weak references, so that no other object gets its id."""
 
@@ -61,28 +63,30 @@ _OPEN: WeakSet[OuterState] = WeakSet()
 class OuterState:
     """Watches what these nodes could change outside themselves. Sinks are left out, because that is their job."""
 
-    def __init__(self, nodes: Iterable[Node]) -> None:
+    def __init__(self, nodes: Iterable[Node], code: Definitions | None = None) -> None:
         self._nodes = [node for node in nodes if not isinstance(node, Sink)]
-        self._code = Definitions(node for node in self._nodes if node.inputs)
+        steps = [node for node in self._nodes if node.inputs]
+        self._used = (code or Definitions(steps)).used
+        self._assigned = {name for node in steps for each in self._used[node.name] for name in each.assigned_names}
         self._at_start = self._look()
         _OPEN.add(self)
 
     @property
-    def has_variables(self) -> bool:
-        """Whether the nodes have anything outside themselves that they could change."""
-        return bool(self._at_start)
+    def names(self) -> set[str]:
+        """The nodes that have anything outside themselves that they could change."""
+        return {variable.node.name for variable in self._at_start.values()}
 
     def inherited(self, positions: Mapping[str, int] | None = None) -> Iterator[tuple[str, str]]:
         """Yield the name and a warning for each node that begins with leftovers. A resume gives its `positions`."""
         found = []
         for key, variable in self._at_start.items():
-            start = -1 if positions is None else positions.get(variable.node.name, 0)
+            start = -1 if positions is None else positions.get(variable.node.name, _LAST_POSITION)
             if (left := _LEFT.get(key)) and left.checksum == variable.imprint.checksum and start < left.until:
                 found.append(key)
         return self._warnings(found, "an earlier run or trace")
 
     def end(self, positions: Mapping[str, int] | None) -> None:
-        """Remember what has changed. A run gives the `positions` of its sources, and a trial None."""
+        """Remember what has changed. A run gives the `positions` of its nodes, and a trial None."""
         _OPEN.discard(self)
         now = {key: each for key, each in self._look().items() if key in self._at_start}
         changed = [key for key in now if now[key].imprint.checksum != self._at_start[key].imprint.checksum]
@@ -123,9 +127,9 @@ class OuterState:
             return
         positional, keywords = node._arguments
         functions = filter(callable, (*positional, *keywords.values(), *facts.functions))
-        code = (definition.subject for definition in self._code.used[node.name][1:])
+        code = (definition.subject for definition in self._used[node.name][1:])
         for holder, name, value in (each for subject in (*functions, *code) for each in _held_by(subject)):
-            is_replaced = name.rpartition(".")[2] in self._code.assigned_names
+            is_replaced = name.rpartition(".")[2] in self._assigned
             if not name.endswith("__") and not _is_opaque(type(value)) and (is_replaced or type(value) not in SCALARS):
                 yield holder if is_replaced else value, name, value
 

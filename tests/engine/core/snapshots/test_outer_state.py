@@ -130,6 +130,16 @@ def test_a_resume_continues_the_state_of_its_run_but_warns_after_a_rehearsal(tmp
             site(f, ["ann", "bo", "cy"]).run_to_end(store=store, resume=True)
 
 
+def test_a_resume_warns_if_it_goes_back_to_items_that_the_function_has_seen(tmp_path):
+    f = FirstVisit()
+    with closing(sw.SQLiteStore(tmp_path / "state.db")) as store:
+        site(f, ["ann"]).run_to_end(store=store)
+        after_ann = max(each.id for each in store.list("site"))
+        site(f).run_to_end(store=store, resume=True)
+        with pytest.warns(RuntimeWarning, match="FirstVisit.seen"):
+            assert warned(site(f).run_to_end(store=store, resume=after_ann)) == ["new"]
+
+
 def test_a_trace_warns_at_once_if_it_changes_the_state_of_a_run_under_way():
     async def main():
         run = sw.Graph("live", sw.Queue("users") >> sw.Filter("new", FirstVisit()) >> sw.Collect("out")).start()
