@@ -13,6 +13,7 @@ that a text shows, or None.
 from __future__ import annotations
 
 import operator
+import re
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import date, datetime, time
@@ -39,6 +40,8 @@ from streamweave_lab.graph.values.node_warnings import warn_once
 Compare = Callable[[Any, Any], Any]
 
 _BOOL_BY_TEXT = {"true": True, "false": False}
+_YEAR_LAST = re.compile(r"(\d\d?)([/.-])(\d\d?)\2(\d{4}|(?<=\d\d.\d\d.)\d\d|(?<=/)\d\d)(?: |$)")
+"""A date such as 3/25/24 or 25.03.2024, but not the version 1.2.10."""
 
 
 def compared(owner: object, compare: Compare, one: Any, other: Any) -> Any:
@@ -110,12 +113,12 @@ def compared_texts(compare: Compare, one: str, other: str) -> Any:
 
 
 def may_be_misordered(value: object) -> bool:
-    """Return whether a value is text that shows a number or a time with a zone, and so may sort wrongly as text."""
-    return number_in(value) is not None or _instant_in(value) is not None
+    """Return whether a text may sort wrongly: it shows a number, a time with a zone, or a date with the year last."""
+    return number_in(value) is not None or _instant_in(value) is not None or _has_year_last(value)
 
 
 def warn_if_texts_misordered(owner: object, one: str, other: Any) -> None:
-    """Warn if two texts are in another order than the numbers or the instants that they show."""
+    """Warn if two texts are in another order than the numbers, instants or dates that they show."""
     if one[:1].isalpha() or one == other:  # most texts are words, and this is called for each
         return
     if _is_misordered(number_in, one, other):
@@ -125,6 +128,12 @@ def warn_if_texts_misordered(owner: object, one: str, other: Any) -> None:
     elif _is_misordered(_instant_in, one, other):
         warn_once(
             "data.times_as_text", f"{owner} orders times as text, although their offsets differ; add .cast(datetime)"
+        )
+    elif _YEAR_LAST.match(one) and _are_dates_misordered(one, other):
+        warn_once(
+            "data.times_as_text",
+            f'{owner} orders dates as text, in which "12/12/2024" is after "01/01/2025"; give the source a '
+            f'date_format= that fits them, such as "%m/%d/%Y" or "%d.%m.%y", or write .cast(str) if text is meant',
         )
 
 
@@ -138,6 +147,29 @@ def _is_misordered(meaning_of: Callable[[object], Any], one: Any, other: Any) ->
 def _instant_in(text: object) -> datetime | None:
     moment = time_in(text)
     return None if moment is None or moment.tzinfo is None else moment
+
+
+def _has_year_last(text: object) -> bool:
+    return isinstance(text, str) and _YEAR_LAST.match(text) is not None
+
+
+def _day_in(text: object, *, is_day_first: bool) -> tuple[int, int, int] | None:
+    """Return the year, month and day of a text that is ISO or has the year last; None if it is no such date."""
+    if moment := time_in(text):
+        return moment.year, moment.month, moment.day
+    if not isinstance(text, str) or not (match := _YEAR_LAST.match(text)):
+        return None
+    first, second, year = map(int, match.group(1, 3, 4))
+    day, month = (first, second) if is_day_first else (second, first)
+    if year < 100:
+        year += 2000
+    return (year, month, day) if month <= 12 else None
+
+
+def _are_dates_misordered(one: str, other: Any) -> bool:
+    """Return whether two texts sort differently than their days, if these come before or after their months."""
+    days = ([_day_in(text, is_day_first=order) for text in (one, other)] for order in (True, False))
+    return any(first and second and first != second and (first < second) != (one < other) for first, second in days)
 
 
 def truth_of(owner: object, value: Any) -> bool:
