@@ -102,6 +102,10 @@ class Facts(NamedTuple):
     """How to make it go by event time, if it has an option for that."""
     sorts: bool = False
     """Whether it sends its results in the order of event time, however its items arrive."""
+    equal_times_matter: Collection[str] = ()
+    """If it sorts: the inputs on which the arrival of items with one key and event time still changes its results."""
+    ranks: bool = False
+    """Whether it chooses items by a value, and among equal ones by arrival. It then calls `note_tie`."""
 
     # --- Items that it holds. ---
 

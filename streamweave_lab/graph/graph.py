@@ -96,6 +96,9 @@ class Graph(OwnNames):
     _divided: frozenset[str] = frozenset()
     """Of a shard: the nodes that run on other shards too."""
 
+    _tie_warnings: dict[str, str] = {}  # noqa: RUF012 - only shards change it, and each has its own
+    """Of a shard: by node, the warning that is due if equally good items meet there."""
+
     _has_temporary_store: bool = False
     """Of a shard: whether its store ends with the cluster's run."""
 

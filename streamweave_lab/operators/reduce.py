@@ -41,7 +41,13 @@ from streamweave_lab.operators.values.copies import PIECE, copy_state, returns_c
 from streamweave_lab.operators.values.sent_copies import SentCopies
 from streamweave_lab.operators.values.value_shapes import SCALARS, can_change
 from streamweave_lab.operators.windows.folds.folds import Fold
-from streamweave_lab.operators.windows.folds.reads import goes_by_arrival, may_keep_items, order_remedy, reads_of
+from streamweave_lab.operators.windows.folds.reads import (
+    goes_by_arrival,
+    may_keep_items,
+    order_remedy,
+    ranks_items,
+    reads_of,
+)
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.folds.several import combined, refuse_uncalled
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold
@@ -163,6 +169,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, SendsRunningResul
             lineage="running",
             by_arrival=goes_by_arrival(self._fold),
             order_remedy=order_remedy(self._fold),
+            ranks=ranks_items(self._fold),
             changes_in_place=self._fold.changes_in_place if self._fold else can_change(self._initial),
             initials=lambda: {"initial=": self._fold or self._initial},
         )

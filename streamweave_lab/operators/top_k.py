@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from itertools import islice
+from itertools import islice, pairwise
 from operator import itemgetter
 from typing import Any, Generic, Literal, NamedTuple, overload
 
@@ -21,6 +21,7 @@ from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra
 from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
+from streamweave_lab.graph.values.node_warnings import note_tie, wants_ties
 from streamweave_lab.graph.values.ordering import UnorderedError, check_order, check_orders
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.operators.contents.facts import Held, Items
@@ -29,7 +30,7 @@ from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.keyed.running_results import SendsRunningResults
-from streamweave_lab.operators.keyed.standings import Standings
+from streamweave_lab.operators.keyed.standings import Entry, Standings
 from streamweave_lab.operators.keyed.table import KeyedTable, Table
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import returns_copy
@@ -126,6 +127,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, SendsRunningResul
             sends_versions=True,
             lineage="kept items",
             by_arrival=self._unique is not None,
+            ranks=True,
             unique=self._unique,
             keeps="best",
             contents=lambda: getattr(self, "_best", None),  # missing until a run has called `opened`
@@ -187,9 +189,13 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, SendsRunningResul
         if self._unique:
             return self._replace_item(key, self._unique(item), value, item)
         if len(values) == self._k and not values[0] < value:
+            if value == values[0]:
+                note_tie(item, items[0])
             return None
         # Worst first. Of equal items the earlier ones are better, so the new one goes before them.
         index = bisect_left(values, value)
+        if index < len(values) and value == values[index]:
+            note_tie(item, items[index])
         values = (*values[:index], value, *values[index:])[-self._k :]
         items = (*items[:index], item, *items[index:])[-self._k :]
         self._key_table.set(key, (values, items))
@@ -213,6 +219,8 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, SendsRunningResul
         is_changed = any(entry is old or entry is new for entry in islice(standings, self._k))
         if old is not None:
             standings.remove(old)
+        if wants_ties() and _has_tie(islice(standings, self._k + 1)):  # the next one may be as good as the last
+            note_tie()
         if not is_changed:
             return None
         best = [*islice(standings, self._k)][::-1]
@@ -284,6 +292,10 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, SendsRunningResul
         self._standings = {}
         for (key, _), entry in newest.items():
             self._standings_of(key).add(entry)
+
+
+def _has_tie(entries: Iterable[Entry]) -> bool:
+    return any(one[0] == other[0] for one, other in pairwise(entries))
 
 
 def _describe_standings(standings: Standings) -> Held:

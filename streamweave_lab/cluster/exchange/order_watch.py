@@ -24,8 +24,8 @@ class OrderRisk(NamedTuple):
     """One way in which an edge between shards may change the results of a node."""
 
     node: str
-    edge: str
-    """The name of the exchange."""
+    edge: str | None
+    """The name of the exchange to watch. None if a tie alone must do, because the node may be on another shard."""
     message: str
     key: Callable[[Any], Any] | None = None
     """Reads the node's key from an item on that edge. With None, the order of any two items may matter."""
@@ -35,8 +35,10 @@ class OrderRisk(NamedTuple):
     """If what may change is not the order, but which items are late: the node's rule for that."""
     is_certain: bool = False
     """Whether a single sender's items can already come at another moment than on one loop."""
+    needs_tie: bool = False
+    """Whether mixed items matter only once the node has found two of them equally good."""
     is_foreseen: bool = True
-    """Whether the plan names it. It leaves to the run what needs equal times, late items or a rewritten key."""
+    """Whether the plan names it. It leaves to the run what needs ties, late items or a rewritten key."""
 
 
 class OrderWatch:

@@ -270,7 +270,10 @@ class Receive(Source[Any], GivesColumns):
         for watch in watches:
             self._watches.remove(watch)
             runner: Any = self._outbox  # `tell` would name this node
-            runner.core.report(SHARD_ORDER, watch.risk.message, level="warning", node=watch.risk.node)
+            if watch.risk.needs_tie:
+                runner.core.graph._tie_warnings[watch.risk.node] = watch.risk.message
+            else:
+                runner.core.report(SHARD_ORDER, watch.risk.message, level="warning", node=watch.risk.node)
 
     def _give_example_to_join(self, item: Any) -> None:
         """Show the join a sample item, from which it learns the shape of this input on every shard.

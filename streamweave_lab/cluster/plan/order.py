@@ -13,7 +13,7 @@ The plan names each *risk*. A run warns of it once its `OrderWatch` has seen suc
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.cluster.exchange import exchange_name
@@ -55,8 +55,9 @@ class _Way(NamedTuple):
 def order_risks(plan: SpreadPlan) -> list[OrderRisk]:
     """Return the ways in which shards may change the results of nodes. Those nearest to a node come first."""
     inputs = grouped((each.edge.target.node.name, each) for each in plan.edges)
-    nodes = [node for node in plan.graph if node.inputs and plan.exchanged and _goes_by_order(plan, node)]
+    nodes = [node for node in plan.graph if node.inputs and plan.exchanged]
     of_items = [risk for node in nodes for risk in _risks_of_items(plan, inputs, node)]
+    of_items += [risk for node in nodes if facts_of(node).ranks for risk in _risks_of_ranks(plan, inputs, node)]
     of_watermarks = [
         risk
         for each in plan.exchanged
@@ -103,8 +104,37 @@ def _shows_versions(graph: Graph, node: Node) -> bool:
 
 
 def _risks_of_items(plan: SpreadPlan, inputs: dict[str, list[EdgePlan]], node: Node) -> Iterator[OrderRisk]:
-    """Walk upstream from a node, and yield a risk for each node or source that divides the items of its keys."""
-    ways = [_Way(each, _key_of(plan.graph, node, each.edge.target.name)) for each in inputs.get(node.name, ())]
+    """Yield the risks of the inputs on which the order of arrival changes a node's results."""
+    ports = node.inputs if _goes_by_order(plan, node) else facts_of(node).equal_times_matter
+    edges = [each for each in inputs.get(node.name, ()) if each.edge.target.name in ports]
+    ways = [_Way(each, _key_of(plan.graph, node, each.edge.target.name)) for each in edges]
+    for divider, exchange, key in _dividers(plan, inputs, ways):
+        risk = _risk(plan.graph, node, divider, exchange)
+        yield risk._replace(is_foreseen=False) if _has_name_of_key(divider, key) else risk
+
+
+def _risks_of_ranks(plan: SpreadPlan, inputs: dict[str, list[EdgePlan]], node: Node) -> Iterator[OrderRisk]:
+    """Yield the risks of a node for which the order of arrival decides between equally good items."""
+    ways = [_Way(each, _key_by(node.key_for("in"))) for each in inputs.get(node.name, ())]
+    for divider, exchange, _ in _dividers(plan, inputs, ways):
+        edge = exchange.plan.edge
+        message = (
+            f"{node.name} has chosen between items of equal rank in the order of their arrival, and its items come "
+            f"from several shards of {divider.name}, so its results can differ from those of one loop. If that choice "
+            'matters, add a field that decides it, as in by=["points", "id"].'
+        )
+        watched = exchange_name(edge) if edge.target.node is node else None
+        key = _reader_of(node, exchange.key)
+        yield OrderRisk(node.name, watched, message, key, _window_of(node), needs_tie=True, is_foreseen=False)
+
+
+def _dividers(
+    plan: SpreadPlan, inputs: dict[str, list[EdgePlan]], ways: list[_Way]
+) -> Iterator[tuple[Node, _Way, _Key]]:
+    """Walk upstream, and yield each node or source that divides the items of a key.
+
+    With it come the exchange that mixes them again, and the key in the items that the divider sends.
+    """
     seen = set()
     for way in ways:  # the list grows
         port, exchange = way.plan.edge.source, way.exchange if way.plan.how == "local" else way
@@ -118,8 +148,7 @@ def _risks_of_items(plan: SpreadPlan, inputs: dict[str, list[EdgePlan]], node: N
         key = _key_before(facts, way.key) if is_result else {"late": way.key, "error": None}[port.name]
         if _divides(plan, sender):
             if exchange and not _keeps_together(sender, way.key, key) and not facts.is_live:
-                risk = _risk(plan.graph, node, sender, exchange)
-                yield risk._replace(is_foreseen=False) if _has_name_of_key(sender, way.key) else risk
+                yield sender, exchange, way.key
             exchange = None
         if not (is_result and _takes_in_all_items(facts)):
             is_sorted = way.is_sorted or (is_result and facts.sorts and _has_times(plan.graph, sender))
@@ -137,8 +166,12 @@ def _key_of(graph: Graph, node: Node, port: str) -> _Key:
     facts = facts_of(node)
     if facts.replaces_by:
         return frozenset(facts.replaces_by)
-    picks: list[Any] = [node.key_for(port), None if _shows_versions(graph, node) else facts.unique]
-    picks = [each for each in picks if each is not None]
+    return _key_by(node.key_for(port), None if _shows_versions(graph, node) else facts.unique)
+
+
+def _key_by(*readers: Any) -> _Key:
+    """Return the key that these functions read together. Each may be None."""
+    picks = [each for each in readers if each is not None]
     if all(map(names_of, picks)):
         return frozenset(name for each in picks for name in names_of(each) or ())
     return picks[-1]  # type: ignore[no-any-return]  # a key function, which its node does not type
@@ -181,17 +214,25 @@ def _has_times(graph: Graph, node: Node) -> bool:
 
 
 def _risk(graph: Graph, node: Node, divider: Node, exchange: _Way) -> OrderRisk:
-    facts, key = facts_of(node), exchange.key
-    read_key = picker(node, "key", sorted(key) or None) if isinstance(key, frozenset) else key
+    facts, read_key = facts_of(node), _reader_of(node, exchange.key)
     risk = OrderRisk(node.name, exchange_name(exchange.plan.edge), _message(graph, node, divider), read_key)
-    rule = late_rule_of(node)
     if exchange.is_sorted or (facts.sorts and facts.by_arrival is False):
-        return risk._replace(period=float, is_foreseen=False, message=_message_of_ties(node, divider))
+        return risk._replace(period=float, is_foreseen=False, message=_message_of_equal_times(node, divider))
     if facts.sorts and facts.by_arrival and _has_times(graph, node):  # it sorts, or warns of other disorder itself
         return risk._replace(period=float)
-    if rule and facts.lineage == "windows" and isinstance(rule.size, Tumbling):
-        return risk._replace(period=rule.size.bounds)
-    return risk
+    return risk._replace(period=_window_of(node))
+
+
+def _reader_of(node: Node, key: _Key) -> Callable[[Any], Any] | None:
+    return picker(node, "key", sorted(key) or None) if isinstance(key, frozenset) else key
+
+
+def _window_of(node: Node) -> Callable[[float], Hashable] | None:
+    """Return the function that gives the window of an event time, if the node has just one for each."""
+    rule = late_rule_of(node)
+    if rule and facts_of(node).lineage == "windows" and isinstance(rule.size, Tumbling):
+        return rule.size.bounds
+    return None
 
 
 def _message(graph: Graph, node: Node, divider: Node) -> str:
@@ -211,7 +252,7 @@ def _message(graph: Graph, node: Node, divider: Node) -> str:
     )
 
 
-def _message_of_ties(node: Node, divider: Node) -> str:
+def _message_of_equal_times(node: Node, divider: Node) -> str:
     return (
         f"{node.name} takes items with equal event times in the order of their arrival, and such items come from "
         f"several shards of {divider.name}, so its results can differ from those of one loop. If that order matters, "

@@ -120,6 +120,7 @@ def graph_of_shard(
     graph._whole = plan.graph  # the graph of which this one is a part
     # The nodes that run on more than one shard:
     graph._divided = frozenset(name for name, places in plan.places.items() if len(places) > 1)
+    graph._tie_warnings = {risk.node: risk.message for risk in risks if risk.edge is None}
     graph.nodes = receives | own_nodes | sends  # senders must come before their receivers
     graph.edges = tuple(edges)
     return graph

@@ -1,8 +1,9 @@
 """DataWarnings: what one node of a run does about doubtful data that its expressions meet.
 
-Each node has one such object. Expressions such as `sw.col("temp")` call that of the running node, for two things:
+Each node has one such object. Expressions such as `sw.col("temp")` call that of the running node, for three things:
 
 - `warn` reports an ambiguous value, once for each message.
+- `warn_of_tie` reports that shards may have changed which of two equally good items wins.
 - `excuses` decides about a row that lacks a field. The field may be optional, or its name may be misspelt. If the graph
   does not show which, the row passes with a missing value, and the absence is counted. When enough rows have lacked the
   field and none has had it, or when the input ends, a warning names the field.
@@ -17,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.graph.fields.fields import hint_for, names_in, similar_names
 from streamweave_lab.graph.fields.optional import Presence, presence_of
 from streamweave_lab.showing import show
+from streamweave_lab.status.losses import SHARD_ORDER
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -66,6 +68,12 @@ class DataWarnings:
         if sentence not in self._reported and not self._runner.node.hears_marks:  # its receiver will warn
             self._reported.add(sentence)
             self._runner.tell(event, f"{self._runner.node.name}: {sentence}", "warning")
+
+    def warn_of_tie(self) -> None:
+        """Report the node's warning in `Graph._tie_warnings` once, if it has one."""
+        graph, name = self._runner.core.graph, self._runner.node.name
+        if name in graph._tie_warnings:
+            self._runner.tell(SHARD_ORDER, graph._tie_warnings.pop(name), "warning")
 
     def excuses(self, name: str, row: Any, was_found: Callable[[], bool], *, is_nested: bool) -> bool:
         """Return whether `row` may lack the field `name`, which then counts as a missing value. If not, it is an error.

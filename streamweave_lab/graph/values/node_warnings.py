@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Protocol
 
 from streamweave_lab.graph.items.redaction import show_item
@@ -19,6 +20,9 @@ class NodeWarnings(Protocol):
 
     def warn(self, event: str, sentence: str) -> None:
         """Report a warning, unless the node has reported this one already."""
+
+    def warn_of_tie(self) -> None:
+        """Report the node's warning in `Graph._tie_warnings`, if it has one."""
 
     def excuses(self, name: str, row: Any, was_found: Callable[[], bool], *, is_nested: bool) -> bool:
         """Return whether the field `name`, which `row` lacks, counts as a missing value instead of an error.
@@ -57,6 +61,26 @@ def quoted(text: str, *, instead: str) -> str:
     """
     run = CURRENT_RUN.run
     return text if run is not None and run.graph.redact is show_item else instead
+
+
+def wants_ties() -> bool:
+    """Return whether `note_tie` may warn. If not, a node need not search for ties."""
+    run = CURRENT_RUN.run
+    return run is not None and bool(run.graph._tie_warnings)
+
+
+def note_tie(*tied: object) -> None:
+    """Say that the order of arrival decides between items of equal rank. This warns only if shards mix that order.
+
+    If the two items are given as `tied` and are equal, nothing happens.
+    """
+    if not wants_ties():
+        return
+    with suppress(Exception):  # arrays cannot be compared like this
+        if tied and (tied[0] is tied[1] or tied[0] == tied[1]):
+            return
+    if (node_warnings := current_node_warnings()) is not None:
+        node_warnings.warn_of_tie()
 
 
 def warn_once(event: str, sentence: str) -> None:

@@ -150,6 +150,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, SendsRunningResults,
             by_arrival=not self._in_order,
             order_remedy="set in_order=True",
             sorts=self._in_order,
+            equal_times_matter=tuple(self.inputs),
             waits_for="frontier",
             sends_held=True,
         )

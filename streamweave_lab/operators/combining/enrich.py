@@ -152,6 +152,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             by_arrival=not self._as_of,
             order_remedy="set as_of=True",
             sorts=self._as_of,
+            equal_times_matter=("table",),
             waits_for="frontier",
             sends_held=True,
         )

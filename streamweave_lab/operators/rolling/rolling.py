@@ -45,7 +45,7 @@ from streamweave_lab.operators.reshaping.base import Row, row_of
 from streamweave_lab.operators.rolling.frames import QUICK_RESULTS, Frame, FrameFunctions, Values, column_of
 from streamweave_lab.operators.values.copies import copy_state, returns_copy
 from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
-from streamweave_lab.operators.windows.folds.reads import reads_of
+from streamweave_lab.operators.windows.folds.reads import goes_by_arrival, ranks_items, reads_of
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, learned_by_all
 from streamweave_lab.operators.windows.folds.several import checked_aggregates
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold
@@ -142,6 +142,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         self._rows_at_once = 1 if any(map(is_users_fold, aggregates.values())) else _ROWS_AT_ONCE
 
     def __streamweave_facts__(self) -> Facts:
+        chooses_rows = any(self._steps_back) or ranks_items(self._fold) or goes_by_arrival(self._fold) is not False
         return Facts(
             reads=(Read(self._key, Use.KEY), *reads_of(self._fold)),
             sends="rows",
@@ -152,6 +153,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
             by_arrival=not self._is_by_time,
             order_remedy="let the rows of a key have different times",
             sorts=True,
+            equal_times_matter=("in",) if chooses_rows else (),
             waits_for="frontier",
             postpones=True,
             sends_held=True,

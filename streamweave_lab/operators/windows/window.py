@@ -50,6 +50,7 @@ from streamweave_lab.operators.windows.folds.reads import (
     goes_by_arrival,
     may_keep_items,
     order_remedy,
+    ranks_items,
     reads_of,
 )
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, learned_by_all
@@ -313,6 +314,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
             lineage="windows",
             by_arrival=isinstance(self._size, Counting) or goes_by_arrival(how),
             order_remedy="" if isinstance(self._size, Counting) else order_remedy(how),
+            ranks=ranks_items(how),
             sorts=type(self._size) not in _WAITS_FOR,
             changes_in_place=isinstance(how, Fold) and how.changes_in_place,
             initials=lambda: {"the aggregate": how} if isinstance(how, Fold) else {},

@@ -19,12 +19,12 @@ from datetime import timedelta
 from decimal import Decimal
 from functools import reduce
 from math import sqrt
-from operator import add, ge, gt, lt, or_
+from operator import add, gt, lt, or_
 from typing import Any, NamedTuple
 
 from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
 from streamweave_lab.graph.values.kinds import alike
-from streamweave_lab.graph.values.node_warnings import warn_once
+from streamweave_lab.graph.values.node_warnings import note_tie, warn_once
 from streamweave_lab.graph.values.ordering import check_order, check_orders
 from streamweave_lab.showing import show
 
@@ -240,14 +240,21 @@ def extreme(owner: str | None, *, greatest: bool) -> Arithmetic:
 
 def item_with(owner: str | None, pick: Callable[[Any], Any] | None, *, greatest: bool) -> Arithmetic:
     """Return the arithmetic that keeps the greatest or least of pairs `(value, item)`, and gives `pick(item)`."""
-    beats = gt if greatest else lt
+    beats, loses = (gt, lt) if greatest else (lt, gt)
 
     def plus(kept: Any, pair: tuple[Any, Any]) -> Any:
         if type(pair[0]) is not float:
             _check_comparable(owner, pair[0], None if kept is None else kept[0])
-        if kept is None and pick is not None:
-            pick(pair[1])  # so that a misspelt name fails now, and not when the window ends
-        return pair if kept is None or beats(pair[0], kept[0]) else kept
+        if kept is None:
+            if pick is not None:
+                pick(pair[1])  # so that a misspelt name fails now, and not when the window ends
+            return pair
+        if loses(pair[0], kept[0]):  # most do, and need only this comparison
+            return kept
+        if beats(pair[0], kept[0]):
+            return pair
+        note_tie(pair[1], kept[1])
+        return kept
 
     def result(kept: Any) -> Any:
         if kept is None:
@@ -259,12 +266,18 @@ def item_with(owner: str | None, pick: Callable[[Any], Any] | None, *, greatest:
 
 def in_order(owner: str | None, *, last: bool) -> Arithmetic:
     """Return the arithmetic that keeps the first or last of pairs `(by, value)`, as for `sw.first(…, by=…)`."""
-    beats = ge if last else lt
 
     def plus(kept: Any, pair: tuple[Any, Any]) -> Any:
         if type(pair[0]) is not float:
             _check_comparable(owner, pair[0], None if kept is None else kept[0])
-        return pair if kept is None or beats(pair[0], kept[0]) else kept
+        if kept is None:
+            return pair
+        if pair[0] > kept[0]:
+            return pair if last else kept
+        if pair[0] < kept[0]:
+            return kept if last else pair
+        note_tie(pair[1], kept[1])
+        return pair if last else kept
 
     def merge(one: Any, other: Any) -> Any:
         return one if other is None else plus(one, other)

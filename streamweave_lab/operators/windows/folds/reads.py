@@ -42,11 +42,19 @@ def may_keep_items(fold: Fold[Any, Any]) -> bool:
 
 def folds_by_arrival(how: object) -> list[str]:
     """Return the names of the aggregates (*folds*) in a Window's `how` whose result depends on arrival order."""
+    return sorted(_names_in(how) & {"first", "last"})
+
+
+def ranks_items(how: object) -> bool:
+    """Return whether a fold in `how` chooses an item by a value, and among equal ones by arrival."""
+    return bool(_names_in(how) & {"min_by", "max_by", "first_by", "last_by"})
+
+
+def _names_in(how: object) -> set[str]:
     if not isinstance(how, Fold):
-        return []
+        return set()
     folds = how.parts.values() if how.parts else [how]  # a fold with parts stands for several aggregates
-    names = {fold.name for fold in folds}
-    return sorted(names & {"first", "last"})
+    return {fold.name for fold in folds}
 
 
 def goes_by_arrival(how: object) -> bool | None:

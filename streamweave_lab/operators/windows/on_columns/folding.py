@@ -28,6 +28,7 @@ from streamweave_lab.graph.fields.on_rows import is_condition
 from streamweave_lab.graph.fields.picking import expression_of, may_be_mistaken_text
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.values.comparing import may_be_misordered
+from streamweave_lab.graph.values.node_warnings import note_tie
 from streamweave_lab.operators.windows.folds.arithmetic import warn_of_counted_false
 from streamweave_lab.operators.windows.folds.folds import Fold, written
 
@@ -213,6 +214,14 @@ def _extreme_rows(values: _Values, keep: np.ufunc) -> Array:
     return np.flatnonzero(order == _extremes(values, order, keep)[values.of_row])
 
 
+def _best_rows(values: _Values, keep: np.ufunc) -> Array:
+    """Return the `_extreme_rows` for an aggregate that chooses one row of each group."""
+    rows = _extreme_rows(values, keep)
+    if len(rows) > len(values.filled):
+        note_tie()
+    return rows
+
+
 def _extreme_values(values: _Values, keep: np.ufunc) -> list[Any]:
     """Return the greatest or least value of each group that has one."""
     if values.vector.kind in ("int", "float"):
@@ -256,7 +265,7 @@ def _extreme_item(part: Fold[Any, Any], before: Sequence[Any], values: _Values) 
     """
     keep, beats = (np.maximum, operator.gt) if part.name == "max_by" else (np.minimum, operator.lt)
     after = list(before)
-    best = values.first_of(_extreme_rows(values, keep))
+    best = values.first_of(_best_rows(values, keep))
     chosen: list[int] = []
     for group, first, row, value in zip(
         values.filled.tolist(), values.first_of().tolist(), best.tolist(), values.at(best), strict=True
@@ -265,6 +274,8 @@ def _extreme_item(part: Fold[Any, Any], before: Sequence[Any], values: _Values) 
             chosen += (first, row)
         elif beats(value, after[group][0]):
             chosen.append(row)
+        elif value == after[group][0]:
+            note_tie()
     rows = np.array(chosen, int)
     for group, item in zip(values.of_row[rows].tolist(), values.columns.at(rows), strict=True):
         after[group] = part.step(after[group], item)
@@ -277,9 +288,9 @@ def _in_order(part: Fold[Any, Any], before: Sequence[Any], places: _Values) -> l
     Of equal places, `first` keeps the earlier row and `last` the later.
     """
     if part.name == "last_by":
-        rows, beats = places.last_of(_extreme_rows(places, np.maximum)), operator.ge
+        rows, beats = places.last_of(_best_rows(places, np.maximum)), operator.ge
     else:
-        rows, beats = places.first_of(_extreme_rows(places, np.minimum)), operator.lt
+        rows, beats = places.first_of(_best_rows(places, np.minimum)), operator.lt
     pair_expression: Any = expression_of(part.of)
     _, value_expression = pair_expression.operands
     chosen = places.columns.at(rows)
@@ -288,6 +299,8 @@ def _in_order(part: Fold[Any, Any], before: Sequence[Any], places: _Values) -> l
         values = values_at(np.arange(len(rows)), values_of(value_expression, chosen), value_expression, chosen)
     after = list(before)
     for group, pair in zip(places.filled.tolist(), zip(places.at(rows), values, strict=True), strict=True):
+        if after[group] is not None and pair[0] == after[group][0]:
+            note_tie(pair[1], after[group][1])
         if after[group] is None or beats(pair[0], after[group][0]):
             after[group] = pair
     return after
