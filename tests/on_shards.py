@@ -81,6 +81,7 @@ def _in_a_fork(graph: sw.Graph, run_to_end: Callable[[], Any]) -> Outcome:
             stderr = os.dup(2)
             faulthandler.enable(stderr)
             signal.signal(signal.SIGALRM, signal.SIG_DFL)
+            signal.signal(signal.SIGINT, signal.default_int_handler)  # that of asyncio needs a loop, which a fork lacks
             faulthandler.register(signal.SIGALRM, stderr, chain=True)
             graph_module.check_start = _CHECK_START
             os.open = _OPEN  # a test may have replaced it, and the copies of the outputs need it
