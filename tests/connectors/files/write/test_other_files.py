@@ -185,6 +185,18 @@ def test_going_back_across_resizes_leaves_other_files_unchanged(site, seed):  # 
         assert folder.numbers() == sorted(as_number(row)["n"] for row in site.expected()), folder.path
 
 
+@pytest.mark.systems
+def test_going_back_keeps_a_file_that_is_named_after_a_shard_without_rows(site):  # noqa: F811 - the fixture
+    folder = Folder(site.folder / "out", ".csv")
+    first = site.work(site.start(site.graph(sink=folder.sink()), 3), lines=1)
+    ask(first, "savepoint", "before")
+    for shard in range(3):
+        folder.put(folder.part(f".shard-{shard}"), b"n\r\n-1\r\n")
+    ask(first, "suspend")
+    assert ask(site.start(site.graph(sink=folder.sink()), 0, resume="before"), "drain").complete
+    assert {file: file.read_bytes() for file in folder.others} == folder.others
+
+
 def as_number(change):
     return {"n": int(change[0][1:]) * 1000 + change[1]}
 

@@ -78,7 +78,8 @@ def _return_to(sink: FileSink, mark: dict[str, Any], *, keep: bool = False) -> i
         last_file = counts[writer]
         if mark["part"].get("checksum", 0) is None:  # a shard counts pieces, of which each file has at least one
             first = mark["part"]["number"]
-            finished = range(first, min(spools.numbers(writer), default=first + counts[writer] if first else 1))
+            most_files = counts[writer] if first else min(1, counts[writer])  # file 0 is a writer's only one
+            finished = range(first, min(spools.numbers(writer), default=first + most_files))
             last_file = max(takewhile(lambda number: spools.file(writer, number).exists(), finished), default=-1)
     recovery = Recovery(sink, spools, mark, last_file=last_file)
     rows = recovery.keep() if keep else recovery.take_back()
