@@ -98,7 +98,7 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
     "test_a_result_of_another_run_is_found_as_an_item_and_as_a_row": (Warned("last"),),
     "test_a_node_that_counts_each_total_is_named_unless_that_is_meant": (Warned("it"),),
     "test_the_remedy_for_a_ranking_gives_each_player_one_place": (Warned("best"),),
-    "test_timers_agree_with_plain_python_behind[Deduplicate-1]": (Warned("dog"),),
+    "test_timers_agree_with_plain_python_behind[Deduplicate-1]": (Warned("dog"), Warned("dog", "data.out_of_order")),
     "test_behind_a_join_by_event_time_timers_do_not_depend_on_which_source_is_faster": (Warned("dog"),),
     "test_a_folder_gives_the_timers_of_its_merged_files": (Warned("dog"),),
     # Items that are further out of order than the lag meet from several shards.
@@ -121,6 +121,7 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
     "test_an_item_that_is_changed_after_it_was_sent_warns_and_is_copied_from_then_on": (Refused("kept"),),
     "test_items_and_constants_without_eq_still_equal_themselves_in_results": (Refused("kept"),),
     "test_an_item_that_has_not_changed_or_cannot_be_copied_comes_itself": (Refused("f"), Refused("out")),
+    "test_items_of_any_class_are_copied_without_their_locks[item3-vars]": (Refused("f"),),
     "test_a_growing_value_warns_a_script_once_and_folds_stay_exact": _VALUE_OR_RESULTS,
     "test_a_part_that_cannot_be_copied_warns_a_script_once": _VALUE_OR_RESULTS,
     "test_each_result_has_the_value_of_its_moment": _VALUE_OR_RESULTS,
