@@ -22,6 +22,7 @@ from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.resuming.beginning import Beginning
 from streamweave_lab.cluster.shard.tables import ShardLog, Wanted
 from streamweave_lab.cluster.virtual import VirtualShards
+from streamweave_lab.engine.core.snapshots import outer_state
 from streamweave_lab.engine.events.recording import RECORD_BYTES, Recording
 from streamweave_lab.engine.events.virtual_recording import VirtualRecording
 from streamweave_lab.engine.lifecycle import State
@@ -71,6 +72,7 @@ class Host:
                 recorder.writer.done.result(60)
         for run in self.runs:
             run.execution.stop()
+        outer_state._LEFT.clear()  # a real process takes this memory with it
 
     def _watch_servers(self) -> None:
         """Do what a source does four times a second in real time, also while nobody polls it."""

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.snapshots.capture import UNSAVED
 from streamweave_lab.engine.core.snapshots.code_marks import code_at_the_start, nodes_with_new_code
-from streamweave_lab.engine.core.snapshots.outer_state import OuterState
+from streamweave_lab.engine.core.snapshots.outer_state import OuterState, Positions
 from streamweave_lab.engine.core.snapshots.own_state import as_attributes, left_by_earlier_runs
 from streamweave_lab.engine.readings.read_losses import read_earlier_losses
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell, what_changed, what_is_new
@@ -87,10 +87,10 @@ def warn_of_inherited_state(run: Execution) -> None:
 def watch_outer_state(run: Execution) -> None:
     """Warn of the state that earlier runs and trials have left outside the nodes, and note what this run leaves."""
 
-    def positions(by_source: Mapping[str, int | None]) -> dict[str, int]:
+    def positions(by_source: Mapping[str, int | None]) -> Positions:
         """Return for each watched node how many items the sources before it have read, or for a source itself."""
         reaching = {name: [name, *(each.name for each in sources_before(run.graph, name))] for name in state.names}
-        return {name: sum(by_source.get(each) or 0 for each in sources) for name, sources in reaching.items()}
+        return {(run.name, name): sum(by_source.get(each) or 0 for each in names) for name, names in reaching.items()}
 
     def end() -> None:
         state.end(positions({runner.node.name: runner.source.position for runner in run.core.sources}))

@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
-from math import inf
 from sys import getsizeof
 from types import BuiltinMethodType, FunctionType, MethodType, MethodWrapperType, ModuleType
 from typing import Any, NamedTuple
@@ -33,10 +32,10 @@ GLANCE = 1_000_000
 """The work of one checksum, which takes about a millisecond. Of a larger value it sees the length and the beginning."""
 _WATCHED_ITEMS = 1000
 _SMALL_BYTES = 1000
-_LAST_POSITION = 2**63
-"""Stands for a position that a resume does not know. Only what a trial has left concerns it then."""
 _REMEDY = "reset that before each run, or keep it in a sw.Step that sets it up in opened(); a cache may stay"
 
+Positions = Mapping[tuple[str, str], int]
+"""By the names of a run or shard and of a node: how many items the sources of that node have read."""
 _Key = tuple[int, str]
 """The id of a value, or of what has it if the code replaces the value; and its name."""
 
@@ -50,8 +49,8 @@ class _Variable(NamedTuple):
 
 class _Left(NamedTuple):
     checksum: int
-    until: float
-    """The node's *position*: how many items its sources had read. A resume from an earlier one repeats items."""
+    positions: Positions | None
+    """Where the run has ended; None for a trial."""
     owner: Any
     """Kept if it is small and has no weak references, so that no other object gets its id."""
 
@@ -76,28 +75,29 @@ class OuterState:
         """The nodes that have anything outside themselves that they could change."""
         return {variable.node.name for variable in self._at_start.values()}
 
-    def inherited(self, positions: Mapping[str, int] | None = None) -> Iterator[tuple[str, str]]:
+    def inherited(self, positions: Positions | None = None) -> Iterator[tuple[str, str]]:
         """Yield the name and a warning for each node that begins with leftovers. A resume gives its `positions`."""
         found = []
         for key, variable in self._at_start.items():
-            start = -1 if positions is None else positions.get(variable.node.name, _LAST_POSITION)
-            if (left := _LEFT.get(key)) and left.checksum == variable.imprint.checksum and start < left.until:
+            left = _LEFT.get(key)
+            if left is None or left.checksum != variable.imprint.checksum:
+                continue
+            if positions is None or left.positions is None or _goes_back(variable.node, positions, left.positions):
                 found.append(key)
         return self._warnings(found, "an earlier run or trace")
 
-    def end(self, positions: Mapping[str, int] | None) -> None:
+    def end(self, positions: Positions | None) -> None:
         """Remember what has changed. A run gives the `positions` of its nodes, and a trial None."""
         _OPEN.discard(self)
         now = {key: each for key, each in self._look().items() if key in self._at_start}
         changed = [key for key in now if now[key].imprint.checksum != self._at_start[key].imprint.checksum]
         for key in changed:
-            node, owner, imprint = now[key]
+            _, owner, imprint = now[key]
             has_weak_references = type(owner).__weakrefoffset__ != 0
             if has_weak_references:
                 finalize(owner, _LEFT.pop, key, None)
             is_small = imprint.is_complete and not imprint.handles and getsizeof(owner) < _SMALL_BYTES
-            until = inf if positions is None else positions.get(node.name, 0)
-            _LEFT[key] = _Left(imprint.checksum, until, owner if is_small and not has_weak_references else None)
+            _LEFT[key] = _Left(imprint.checksum, positions, owner if is_small and not has_weak_references else None)
         if positions is None:  # a run that is under way has no start at which to warn
             in_use = [key for key in changed if any(key in other._at_start for other in _OPEN)]
             for _, message in self._warnings(in_use, "a trace or rehearsal"):
@@ -142,6 +142,11 @@ def watching_trial(nodes: Iterable[Node]) -> Iterator[OuterState]:
         yield state
     finally:
         state.end(None)
+
+
+def _goes_back(node: Node, start: Positions, end: Positions) -> bool:
+    """Return whether a resume from `start` gives a node items again that it had until `end`."""
+    return any(name == node.name and items < end.get((run, name), 0) for (run, name), items in start.items())
 
 
 def _held_by(subject: Any) -> list[tuple[Any, str, Any]]:

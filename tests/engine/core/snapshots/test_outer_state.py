@@ -140,6 +140,15 @@ def test_a_resume_warns_if_it_goes_back_to_items_that_the_function_has_seen(tmp_
             assert warned(site(f).run_to_end(store=store, resume=after_ann)) == ["new"]
 
 
+def test_a_resume_does_not_go_back_just_because_another_graph_has_read_more(tmp_path):
+    f = FirstVisit()
+    other = sw.Graph("other", sw.Replay("users", USERS) >> sw.Filter("new", f) >> sw.Count("out"))
+    with closing(sw.SQLiteStore(tmp_path / "state.db")) as store:
+        site(f, []).run_to_end(store=store)
+        other.run_to_end()
+        assert warned(site(f, ["cy"]).run_to_end(store=store, resume=True)) == []
+
+
 def test_a_trace_warns_at_once_if_it_changes_the_state_of_a_run_under_way():
     async def main():
         run = sw.Graph("live", sw.Queue("users") >> sw.Filter("new", FirstVisit()) >> sw.Collect("out")).start()
