@@ -65,6 +65,18 @@ sums = sw.Window("sums", {{"total": sw.sum("n")}}, sw.Tumbling("10s"))
 graph = sw.Graph("{name}", sales >> sums >> c.JSONLinesFile("out", "/var/lib/streamweave/{name}/sums.jsonl"))
 """
 
+MODEL = """
+from pathlib import Path
+
+import streamweave_lab as sw
+
+def download(name):
+    (folder := Path.home() / ".cache" / "models").mkdir(parents=True, exist_ok=True)
+    (folder / name).touch()
+
+graph = sw.Graph("model", sw.connectors.Lines("names", "{names}", follow=True) >> sw.ForEach("download", download))
+"""
+
 
 @pytest.fixture(scope="module")
 def guest():
@@ -287,7 +299,7 @@ class Shop:
 @pytest.fixture(autouse=True)
 def stopped_afterwards(guest):
     yield
-    guest.attempt("systemctl stop users broker sensors till kiosk")
+    guest.attempt("systemctl stop users broker sensors till kiosk model")
 
 
 def test_a_notebook_becomes_a_service_whose_results_no_step_of_its_life_changes(guest, tmp_path):
@@ -360,6 +372,18 @@ def test_a_service_of_an_earlier_release_keeps_its_state_and_token_there_and_bac
         sales.check(reader)
     assert len(re.findall("run.started.*from checkpoint", guest.run("journalctl -u till"))) == 3
     assert guest.run("cat /etc/streamweave/till/token") == "the-earlier-token-0123\n"
+
+
+@pytest.mark.parametrize("inputs", ["/srv/names", f"{HOME}/names"])
+def test_a_library_can_keep_a_cache_in_the_home_folder(guest, by_hand, inputs, tmp_path):
+    (tmp_path / "model.py").write_text(MODEL.format(names=f"{inputs}/names.txt"))
+    guest.copy(tmp_path / "model.py", into="/opt")
+    guest.run(f"rm -rf /var/{{lib,cache}}/streamweave/model; mkdir {inputs}; echo small > {inputs}/names.txt")
+    deploy = f"deploy systemd model:graph {by_hand} --port 9468 --to model --working-directory /opt"
+    install = lab(tmp_path, deploy, HOME=HOME)
+    guest.copy(tmp_path / "model", into=HOME, user=USER)
+    guest.run(install, user=USER)
+    until(lambda: guest.run("find /var/cache/streamweave/model/ -type f -name small -printf %f"), "small")
 
 
 def test_a_module_follows_a_temporary_file_and_takes_nothing_of_another_unit(guest, by_hand, tmp_path):

@@ -51,10 +51,16 @@ totals = sw.Reduce("totals", add, initial=dict(total=0), key="till", config=Shop
 graph = sw.Graph("shop", sales >> totals >> sw.connectors.JSONLinesFile("rows", "{rows}"))
 """
 REPORT = """
+from pathlib import Path
+
 import streamweave_lab as sw
 
+def squared(n):
+    (Path.home() / ".cache").mkdir(exist_ok=True)  # as a library does for a model
+    return n * n
+
 numbers = sw.connectors.JSONLines("numbers", "numbers.jsonl")
-square = sw.Map("square", lambda n: n * n)
+square = sw.Map("square", squared)
 graph = sw.Graph("shop", numbers >> square >> sw.connectors.JSONLinesFile("rows", "rows.jsonl"))
 """
 # Emulated, Dask's watching of itself would take most of the guest's time.
