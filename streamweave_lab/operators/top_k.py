@@ -73,6 +73,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, SendsRunningResul
     """
 
     _unique: Callable[[Any], Any] | None = None
+    _notes_ties = False
 
     @overload
     def __init__(
@@ -149,6 +150,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, SendsRunningResul
         out: list[Ranking[Any, Any]] = []
         indexes: list[int] = []
         key_of = self._touching_keys(self._key)
+        self._notes_ties = wants_ties()
         for index, item in enumerate(each_item(self, batch.items, batch.times)):
             try:
                 ranking = self._enter(key_of(item), item)
@@ -189,12 +191,12 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, SendsRunningResul
         if self._unique:
             return self._replace_item(key, self._unique(item), value, item)
         if len(values) == self._k and not values[0] < value:
-            if value == values[0]:
+            if self._notes_ties and value == values[0]:
                 note_tie(item, items[0])
             return None
         # Worst first. Of equal items the earlier ones are better, so the new one goes before them.
         index = bisect_left(values, value)
-        if index < len(values) and value == values[index]:
+        if self._notes_ties and index < len(values) and value == values[index]:
             note_tie(item, items[index])
         values = (*values[:index], value, *values[index:])[-self._k :]
         items = (*items[:index], item, *items[index:])[-self._k :]
@@ -219,7 +221,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, SendsRunningResul
         is_changed = any(entry is old or entry is new for entry in islice(standings, self._k))
         if old is not None:
             standings.remove(old)
-        if wants_ties() and _has_tie(islice(standings, self._k + 1)):  # the next one may be as good as the last
+        if self._notes_ties and _has_tie(islice(standings, self._k + 1)):  # the next one may be as good as the last
             note_tie()
         if not is_changed:
             return None

@@ -24,7 +24,7 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
 from streamweave_lab.graph.values.kinds import alike
-from streamweave_lab.graph.values.node_warnings import note_tie, warn_once
+from streamweave_lab.graph.values.node_warnings import note_tie, wants_ties, warn_once
 from streamweave_lab.graph.values.ordering import check_order, check_orders
 from streamweave_lab.showing import show
 
@@ -253,7 +253,8 @@ def item_with(owner: str | None, pick: Callable[[Any], Any] | None, *, greatest:
             return kept
         if beats(pair[0], kept[0]):
             return pair
-        note_tie(pair[1], kept[1])
+        if wants_ties():
+            note_tie(pair[1], kept[1])
         return kept
 
     def result(kept: Any) -> Any:
@@ -276,7 +277,8 @@ def in_order(owner: str | None, *, last: bool) -> Arithmetic:
             return pair if last else kept
         if pair[0] < kept[0]:
             return kept if last else pair
-        note_tie(pair[1], kept[1])
+        if wants_ties():
+            note_tie(pair[1], kept[1])
         return pair if last else kept
 
     def merge(one: Any, other: Any) -> Any:
