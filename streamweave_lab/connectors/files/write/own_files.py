@@ -3,7 +3,7 @@
 The path that the user gave is the sink's. Its *parts* are the files whose names it makes up: numbered files, those of
 shards, and spare files. Such a name proves nothing, because `sales-010324.csv` may be somebody's export of a day.
 
-So before a part gets its name or its first line, the sink writes a *note*: a file of the same name in the hidden folder
+So before a part gets its name or its first line, the sink writes a *note*: the file `.<name>.note` in the hidden folder
 `.<file name>.commits/files-1`. Each line of a note describes one version of the part, as "<size> <digest>". The digest
 covers the name that the user gave, and both ends of the first `size` bytes. A file is the sink's own if it fits a line.
 A note without lines says that the sink has left this name to somebody else.
@@ -102,7 +102,7 @@ class OwnFiles:
         if version in versions:
             return
         is_full = len(versions) >= _MAX_VERSIONS
-        with (self._folder / file.name).open("w" if is_full else "a", encoding="ascii") as note:
+        with self._note_of(file).open("w" if is_full else "a", encoding="ascii") as note:
             note.write(f"{versions[-1] if is_full else ''}\n{version}")  # a crash may have left half a line before it
             sync_file(note)
         sync_folder(self._folder)
@@ -118,17 +118,22 @@ class OwnFiles:
     def leave(self, file: Path) -> None:
         """Note that the sink does not use this name, although a checkpoint may have its number."""
         self.begin()
-        (self._folder / file.name).touch()
+        self._note_of(file).touch()
         sync_folder(self._folder)
 
     @cached_property
     def _on_record(self) -> Collection[Path]:
         return self._sink._files_on_record()
 
+    def _note_of(self, file: Path) -> Path:
+        """Return the place of a file's note. A search for data, such as `**/*.csv`, must not find it."""
+        named_like_file = self._folder / file.name  # as the first notes were
+        return named_like_file if os.path.lexists(named_like_file) else self._folder / f".{file.name}.note"
+
     def _versions(self, file: Path) -> list[str] | None:
         """Return the lines of a file's note; None if it has no note."""
         with suppress(FileNotFoundError, NotADirectoryError):
-            return [line for line in (self._folder / file.name).read_text("ascii", "replace").splitlines() if line]
+            return [line for line in self._note_of(file).read_text("ascii", "replace").splitlines() if line]
         return None
 
     def _version_of(self, content: IO[bytes], size: int) -> str:
@@ -141,7 +146,7 @@ class OwnFiles:
 
     def _forget_oldest(self) -> None:
         """Delete old notes whose files were moved away, or a service's notes would grow without end."""
-        gone = [note for note in self._folder.iterdir() if not self._path.with_name(note.name).exists()]
+        gone = set(self._folder.iterdir()).difference(map(self._note_of, self._path.parent.iterdir()))
         with suppress(FileNotFoundError):  # another worker is deleting them too
             for note in sorted(gone, key=lambda note: note.stat().st_mtime_ns)[:-_MAX_GONE]:
                 note.unlink()

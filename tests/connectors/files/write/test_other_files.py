@@ -295,6 +295,12 @@ def test_a_copy_of_the_whole_folder_keeps_its_proof(folder, tmp_path_factory):
     assert copy.numbers() == [0]
 
 
+def test_a_search_through_all_folders_finds_no_note(folder):
+    Drive(folder.sink(max_bytes=1)).batch(numbered(3)).finish()
+    for pattern in ("rows*", f"*{folder.suffix}"):
+        assert {file.parent for file in folder.path.parent.rglob(pattern)} == {folder.path.parent}
+
+
 def test_notes_do_not_pile_up_while_finished_files_are_taken_away(folder, monkeypatch):
     monkeypatch.setattr(own_files, "_MAX_GONE", 3)
     monkeypatch.setattr(own_files, "_MAX_VERSIONS", 3)
