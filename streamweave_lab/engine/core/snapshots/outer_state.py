@@ -32,7 +32,7 @@ GLANCE = 1_000_000
 """The work of one checksum, which takes about a millisecond. Of a larger value it sees the length and the beginning."""
 _WATCHED_ITEMS = 1000
 _SMALL_BYTES = 1000
-_REMEDY = "reset that before each run, or keep it in a sw.Step that sets it up in opened(); a cache may stay"
+_REMEDY = "reset that before each run, or keep it in a sw.Reduce, or a sw.Step with snapshot(); a cache may stay"
 
 Positions = Mapping[tuple[str, str], int]
 """By the names of a run or shard and of a node: how many items the sources of that node have read."""
