@@ -25,7 +25,7 @@ class OrderRisk(NamedTuple):
 
     node: str
     edge: str | None
-    """The name of the exchange to watch. None if a tie alone must do, because the node may be on another shard."""
+    """The name of the exchange to watch. With None, any tie warns, because the node may be on another shard."""
     message: str
     key: Callable[[Any], Any] | None = None
     """Reads the node's key from an item on that edge. With None, the order of any two items may matter."""

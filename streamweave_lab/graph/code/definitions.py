@@ -31,7 +31,7 @@ class Definitions:
         """All definitions that were read, by the `id` of the node, function or class that each describes."""
         self.used = {node.name: self.reachable_from(node) for node in nodes}
         """By the name of a node: its own definition, and then those of all functions and classes that it uses."""
-        self.assigned_names = _names_assigned_by(self._by_subject_id.values())
+        self.assigned_names = names_assigned_by(self._by_subject_id.values())
         """The names to which some of this code assigns. Their values are state, and no part of a fingerprint."""
 
     def fingerprints(self) -> dict[str, str]:
@@ -103,9 +103,10 @@ def _is_lambda(value: object) -> bool:
 
 
 def _joint_digest(definitions: Sequence[Definition]) -> str:
-    assigned_names = _names_assigned_by(definitions)
+    assigned_names = names_assigned_by(definitions)
     return digest([definition.digest(assigned_names) for definition in definitions])
 
 
-def _names_assigned_by(definitions: Iterable[Definition]) -> frozenset[str]:
+def names_assigned_by(definitions: Iterable[Definition]) -> frozenset[str]:
+    """Return the names to which some of this code assigns."""
     return frozenset(name for definition in definitions for name in definition.assigned_names)

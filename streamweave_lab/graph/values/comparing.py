@@ -129,7 +129,7 @@ def warn_if_texts_misordered(owner: object, one: str, other: Any) -> None:
         warn_once(
             "data.times_as_text", f"{owner} orders times as text, although their offsets differ; add .cast(datetime)"
         )
-    elif _YEAR_LAST.match(one) and _are_dates_misordered(one, other):
+    elif _has_year_last(one) and _are_dates_misordered(one, other):
         warn_once(
             "data.times_as_text",
             f'{owner} orders dates as text, in which "12/12/2024" is after "01/01/2025"; give the source a '
@@ -154,7 +154,7 @@ def _has_year_last(text: object) -> bool:
 
 
 def _day_in(text: object, *, is_day_first: bool) -> tuple[int, int, int] | None:
-    """Return the year, month and day of a text that is ISO or has the year last; None if it is no such date."""
+    """Return the year, month and day of a date such as "2024-03-25" or "25/03/24"; None for any other value."""
     if moment := time_in(text):
         return moment.year, moment.month, moment.day
     if not isinstance(text, str) or not (match := _YEAR_LAST.match(text)):
@@ -167,7 +167,7 @@ def _day_in(text: object, *, is_day_first: bool) -> tuple[int, int, int] | None:
 
 
 def _are_dates_misordered(one: str, other: Any) -> bool:
-    """Return whether two texts sort differently than their days, if these come before or after their months."""
+    """Return whether two texts sort differently than their dates. Both day first and month first are tried."""
     days = ([_day_in(text, is_day_first=order) for text in (one, other)] for order in (True, False))
     return any(first and second and first != second and (first < second) != (one < other) for first, second in days)
 

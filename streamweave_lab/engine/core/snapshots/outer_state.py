@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from weakref import WeakSet, finalize
 
 from streamweave_lab.engine.events.event_log import warn
-from streamweave_lab.graph.code.definitions import Definitions
+from streamweave_lab.graph.code.definitions import Definitions, names_assigned_by
 from streamweave_lab.graph.code.instructions import closure_of, instructions_of
 from streamweave_lab.graph.code.origins import is_package_module, origin_of
 from streamweave_lab.graph.facts import declared_facts
@@ -35,7 +35,7 @@ _SMALL_BYTES = 1000
 _REMEDY = "reset that before each run, or keep it in a sw.Reduce, or a sw.Step with snapshot(); a cache may stay"
 
 Positions = Mapping[tuple[str, str], int]
-"""By the names of a run or shard and of a node: how many items the sources of that node have read."""
+"""How many items a node's sources have read. The key is the name of the run or shard, and that of the node."""
 _Key = tuple[int, str]
 """The id of a value, or of what has it if the code replaces the value; and its name."""
 
@@ -66,7 +66,7 @@ class OuterState:
         self._nodes = [node for node in nodes if not isinstance(node, Sink)]
         steps = [node for node in self._nodes if node.inputs]
         self._used = (code or Definitions(steps)).used
-        self._assigned = {name for node in steps for each in self._used[node.name] for name in each.assigned_names}
+        self._assigned = names_assigned_by(each for node in steps for each in self._used[node.name])
         self._at_start = self._look()
         _OPEN.add(self)
 
