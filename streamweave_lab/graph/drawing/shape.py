@@ -25,6 +25,8 @@ class NodeShape:
     name: str
     kind: str
     role: Role
+    part: tuple[str, ...] = ()
+    """The names of the parts that it belongs to, the outermost first."""
 
 
 @dataclass(frozen=True)
