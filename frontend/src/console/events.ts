@@ -3,6 +3,7 @@
 import { Table } from "../shared/table.js";
 import { h, type Part, setText, setVisible } from "./dom.js";
 import type { RunEvent } from "./messages.js";
+import type { Selection } from "./selection.js";
 import type { Store } from "./store.js";
 
 const REFUSED = "node.item_refused";
@@ -11,7 +12,7 @@ export function isTrouble(store: Store, { level, event, node }: RunEvent): boole
   return level !== "info" && !(event === REFUSED && store.isConnected(`${node}.error`));
 }
 
-export function eventsPanel(store: Store): Part {
+export function eventsPanel(store: Store, _selection?: Selection): Part {
   const indexes = new Map<string | null, number>(store.topology.nodes.map(({ name }, i) => [name, i]));
   // Only the newest events about refused items are kept, but all refused items are counted.
   const timesOf = ({ event, node, times, earlier }: RunEvent) => {

@@ -4,6 +4,7 @@ import "./failure.css";
 import { copyable } from "./copyable.js";
 import { type Child, h, type Part, setText, setVisible } from "./dom.js";
 import type { FailureHelp } from "./messages.js";
+import type { Selection } from "./selection.js";
 import type { Store } from "./store.js";
 
 /** The failure to show. An earlier run has none, because its ways on no longer apply. */
@@ -11,7 +12,7 @@ export function failureOf({ summary, earlierRun }: Store): FailureHelp | null {
   return earlierRun ? null : (summary.failure ?? null);
 }
 
-export function failurePanel(store: Store): Part {
+export function failurePanel(store: Store, _selection?: Selection): Part {
   // It is always in the page, because screen readers announce only changes of what they know.
   const announced = h("p", { class: "sw-aside", role: "status" });
   const panel = h("section", { class: "sw-failure", "aria-label": "Failure", hidden: true });

@@ -4,6 +4,7 @@ import { h, type Part, setAttribute, setText, setVisible } from "./dom.js";
 import { failureOf } from "./failure.js";
 import { capital, counted, duration } from "./format.js";
 import type { GraphNode } from "./messages.js";
+import type { Selection } from "./selection.js";
 import { SILENT, type Store } from "./store.js";
 import { icon } from "./tones.js";
 
@@ -14,7 +15,7 @@ const HOSTS: Record<string, string> = {
   cluster: "on several workers",
 };
 
-export function header(store: Store, buttons: Element, outcome: Element): Part {
+export function header(store: Store, buttons: Element, outcome: Element, _selection?: Selection): Part {
   const stateIcon = icon();
   const ready = h("span", {});
   const pill = h("span", { class: "sw-pill", role: "status", "aria-live": "polite" }, stateIcon, ready);

@@ -5,6 +5,7 @@ import { Table } from "../shared/table.js";
 import { button, h, type Part, setAttribute, setText, setVisible } from "./dom.js";
 import { counted, dated, duration, zone } from "./format.js";
 import type { ShownEnd } from "./messages.js";
+import type { Selection } from "./selection.js";
 import type { Store } from "./store.js";
 
 export function isBad(end: ShownEnd): boolean {
@@ -16,7 +17,7 @@ function whenText({ at, has_ending }: ShownEnd): string {
 }
 
 /** Which run is shown and when it ended, its traceback, and the way to the last earlier run that ended badly. */
-export function runsNotice(store: Store): Part {
+export function runsNotice(store: Store, _selection?: Selection): Part {
   const shown = h("p", { "data-note": "run" });
   const trace = h("pre", { tabindex: 0 });
   const traceback = h("details", {}, h("summary", {}, "Traceback"), trace);

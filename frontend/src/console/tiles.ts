@@ -40,7 +40,7 @@ function waiting(items: number): string {
   return items === 1 ? "1 item waits" : `${count(items)} items wait`;
 }
 
-function throughputTile(store: Store): Part {
+export function throughputTile(store: Store): Part {
   const spark = sparkline(store, "items a second");
   const lastItem = h("span", { class: "sw-short" });
   const { element, label, set } = tile("Throughput", spark.element, lastItem);
@@ -63,7 +63,7 @@ function throughputTile(store: Store): Part {
   return { element, update };
 }
 
-function bottleneckTile(store: Store): Part {
+export function bottleneckTile(store: Store, _selection?: Selection): Part {
   const { element, set } = tile("Bottleneck");
   const update = () => {
     const { slowest, slow_edge, slow_why, state } = store.summary;
@@ -80,7 +80,7 @@ function bottleneckTile(store: Store): Part {
   return { element, update };
 }
 
-function frontierTile(store: Store, selection: Selection): Part {
+export function frontierTile(store: Store, selection: Selection): Part {
   const why = button("Why?", "why-standstill", () => {
     const { standstill } = store.summary;
     if (standstill) selection.select({ kind: "node", name: standstill.source });
@@ -123,7 +123,7 @@ function restText(store: Store, backlogs: number[]): string {
   return store.over ? "" : "total unknown";
 }
 
-function inputTile(store: Store): Part {
+export function inputTile(store: Store): Part {
   const fill = h("span", { class: "sw-barfill" });
   const bar = h("span", { class: "sw-bar" }, fill);
   const { element, set } = tile("Input", bar);
@@ -151,7 +151,7 @@ function inputTile(store: Store): Part {
 }
 
 /** Only dropped and partly late items are trouble. The others went to a port that the graph has connected for them. */
-function refusedTile(store: Store, selection: Selection): Part {
+export function refusedTile(store: Store, selection: Selection): Part {
   const openMost = (countOf: (node: number) => number) => () => {
     const counts = store.topology.nodes.map((_, node) => countOf(node));
     selection.select({ kind: "node", name: store.topology.nodes[counts.indexOf(Math.max(...counts))].name });

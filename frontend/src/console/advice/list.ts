@@ -5,6 +5,7 @@ import "./advice.css";
 import { h, type Part, setAttribute, setText, setVisible } from "../dom.js";
 import type { Link } from "../link.js";
 import type { AdviceRow } from "../messages.js";
+import type { Selection } from "../selection.js";
 import { type RowView, rowView } from "./rows.js";
 
 // For so many milliseconds after its last move, a mouse below the rows counts as about to click.
@@ -12,7 +13,7 @@ const AIMING = 1200;
 const AIMING_AT_BUTTON = 10_000;
 
 /** `applies` chooses the rows. Only the list with all of them announces offers to screen readers. */
-export function adviceList(link: Link, applies?: (row: AdviceRow) => boolean): Required<Part> {
+export function adviceList(link: Link, applies?: (row: AdviceRow) => boolean, _selection?: Selection): Required<Part> {
   const { store } = link;
   const views = new Map<number, RowView>();
   const rows = h("div", { class: "sw-advice-rows" });

@@ -4,6 +4,7 @@ import { barCell, type Column, Table } from "../../shared/table.js";
 import { h, type Part, setLongText } from "../dom.js";
 import { about, bytes, elapsed } from "../format.js";
 import type { Checkpoint } from "../messages.js";
+import type { Selection } from "../selection.js";
 import type { Store } from "../store.js";
 import { pictured } from "./cells.js";
 
@@ -21,7 +22,7 @@ export function failedCheckpoints(store: Store): number {
   return committed < 0 ? all.length : committed;
 }
 
-export function checkpointsPanel(store: Store): Part {
+export function checkpointsPanel(store: Store, _selection?: Selection): Part {
   const note = h("p", { class: "sw-sentence" });
   let rows: Checkpoint[] = [];
   const compared = (title: string, value: (row: Checkpoint) => number, format: (n: number) => string) => {

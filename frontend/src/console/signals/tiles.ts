@@ -30,7 +30,7 @@ export function latencyTile(store: Store, selection: Selection): Part {
   return { element, update };
 }
 
-export function ageTile(store: Store): Part {
+export function ageTile(store: Store, _selection?: Selection): Part {
   const spark = sparkline(store, "data age");
   const { element, set } = tile("Data age", spark.element);
   const update = () => {
