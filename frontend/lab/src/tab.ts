@@ -32,6 +32,7 @@ class RunTab extends Widget {
     super({ node: element("div", "tab") });
     this.id = idOf(target);
     this.node.tabIndex = -1;
+    this.node.toggleAttribute("data-sw-fill", true); // the console's drawing takes the height that is left in it
     this.title.icon = icon;
     this.title.closable = true;
     this.showRun(target);

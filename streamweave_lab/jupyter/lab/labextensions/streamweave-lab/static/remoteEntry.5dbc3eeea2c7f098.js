@@ -8,7 +8,7 @@
     }));
     ((require) => {
 "use strict";var B=Object.defineProperty;var Ie=Object.getOwnPropertyDescriptor;var Te=Object.getOwnPropertyNames;var Re=Object.prototype.hasOwnProperty;var Oe=(e,t)=>{for(var n in t)B(e,n,{get:t[n],enumerable:!0})},Ce=(e,t,n,o)=>{if(t&&typeof t=="object"||typeof t=="function")for(let r of Te(t))!Re.call(e,r)&&r!==n&&B(e,r,{get:()=>t[r],enumerable:!(o=
-Ie(t,r))||o.enumerable});return e};var je=e=>Ce(B({},"__esModule",{value:!0}),e);var Je={};Oe(Je,{default:()=>$e});module.exports=je(Je);var W=require("@jupyterlab/application"),U=require("@jupyterlab/apputils"),be=require("@jupyterlab/launcher"),F=require("@jupyterlab/notebook"),
+Ie(t,r))||o.enumerable});return e};var je=e=>Ce(B({},"__esModule",{value:!0}),e);var Je={};Oe(Je,{default:()=>$e});module.exports=je(Je);var W=require("@jupyterlab/application"),U=require("@jupyterlab/apputils"),be=require("@jupyterlab/launcher"),z=require("@jupyterlab/notebook"),
 ve=require("@jupyterlab/statusbar");var D=require("@jupyterlab/ui-components"),k=new D.LabIcon({name:"streamweave-lab:graph",svgstr:`<svg xmlns="http://www.w3.org/2000/svg" width="16" viewBox="0 0 24 24">
     <path class="jp-icon3" fill="none" style="fill:none" stroke="#616161" stroke-width="2" d="M5 12c8 0 5-7 14-7M5 12c8 0 5 7 14 7"/>
     <path class="jp-icon3" fill="#616161" d="M1 8.5h7v7H1zM16 1.5h7v7h-7zM16 15.5h7v7h-7z"/></svg>`});function c(e,t,...n){let o=document.createElement(e);return o.className=`sw-lab-${t}`,o.append(...n),
@@ -32,8 +32,16 @@ r.map(i=>[t(i),s.get(t(i))??n(i)]));for(let[i,a]of s)o.has(i)||a.node.remove();[
     overflow-wrap: anywhere;
   }
 }
-.sw-lab-tab {
+.sw-lab-tab:not(:has(> .sw-console)) {
   padding: 12px;
+}
+.sw-lab-tab > .sw-console {
+  box-sizing: border-box;
+  width: 100%;
+  min-height: 100%;
+  margin: 0;
+  border: 0;
+  border-radius: 0;
 }
 body > .sw-lab-tab {
   position: fixed;
@@ -209,7 +217,7 @@ this.opened.model)return;let{method:n,content:o}=t.content.data;n==="custom"&&th
 atob(o[t]),r=>r.charCodeAt(0))):n[t]}on(t,n){this.listeners.set(t,(this.listeners.get(t)??new Set).add(n))}off(t,n){this.listeners.get(t)?.delete(n)}send(t){this.sent=this.sent.then(()=>I(this.kernel.
 id,{do:"send",model:this.opened.model,content:t})).catch(()=>this.emit("comm:close"))}emit(t,...n){for(let o of this.listeners.get(t)??[])o(...n)}};function ie(e){return ArrayBuffer.isView(e)?new DataView(
 e.buffer,e.byteOffset,e.byteLength):new DataView(e)}var O="streamweave:open-run",A=({series:e,name:t})=>e??t,le=e=>`streamweave-run-${e.kernel}-${encodeURIComponent(A(e))}`,q=class extends $.Widget{constructor(n,o,r){super({node:c("div","tab")});this.kernels=
-n;this.runs=o;this.target=r;this.id=le(r),this.node.tabIndex=-1,this.title.icon=k,this.title.closable=!0,this.showRun(r),o.changed.connect(this.follow,this)}kernels;runs;target;failed=!1;cleanups=[];turn=0;showRun(n){
+n;this.runs=o;this.target=r;this.id=le(r),this.node.tabIndex=-1,this.node.toggleAttribute("data-sw-fill",!0),this.title.icon=k,this.title.closable=!0,this.showRun(r),o.changed.connect(this.follow,this)}kernels;runs;target;failed=!1;cleanups=[];turn=0;showRun(n){
 if(this.turn>0&&n.run===this.target.run&&!this.failed)return;this.closeConsole(),this.target=n,this.failed=!1,this.title.label=n.name,this.node.replaceChildren("The console is being opened.");let{turn:o}=this;
 this.open(o).catch(r=>{o===this.turn&&(this.closeConsole(),this.failed=!0,r instanceof R&&this.showRun(n),this.node.replaceChildren(v(r)))})}dispose(){this.closeConsole(),this.runs.watch(this,!1),super.
 dispose()}onAfterAttach(){this.runs.watch(this,this.isVisible)}onAfterShow(){this.runs.watch(this,!0)}onAfterHide(){this.runs.watch(this,!1)}onCloseRequest(){this.dispose()}onActivateRequest(){this.node.
@@ -235,7 +243,7 @@ i,a),update:l=>{let u=r(),p=u?.type==="notebook",h=p?u.path:u?.name;s.title=h||`
 they were before.`:""),l.runs&&d(l.runs)}}}runView(n,{key:o,name:r,series:s}){let i,a=c("strong","name",r),d=c("span","state"),l=c("p","quiet"),u=c("p","why"),p=c("p","note");a.title=r,p.setAttribute(
 "role","status");let h=c("span","verbs"),w=g("Open in a tab",()=>this.app.commands.execute(O,{kernel:n,run:o,name:r,series:s})),x=g("Dismiss",()=>(this.node.focus({preventScroll:!0}),this.ask(n,`Dismi\
 ss ${r}`,{do:"dismiss",run:o})));x.title="Remove the run from this list. Its results stay.";let _=c("div","buttons",w,h,x);_.setAttribute("role","group"),_.setAttribute("aria-label",r);let xe=j(h,m=>m===
-"resume"?"pause":m,m=>{let C=m,z=g("",()=>this.press(n,o,r,C,C==="drain"?i:null));return{node:z,update:ke=>{C=ke,f(z,pe[C].label)}}});return{node:c("li","run",c("div","head",a,d),l,u,_,p),update:m=>{i=
+"resume"?"pause":m,m=>{let C=m,F=g("",()=>this.press(n,o,r,C,C==="drain"?i:null));return{node:F,update:ke=>{C=ke,f(F,pe[C].label)}}});return{node:c("li","run",c("div","head",a,d),l,u,_,p),update:m=>{i=
 m.late,d.dataset.tone=m.tone,x.hidden=!m.ended,u.title=m.why,f(d,m.word),f(l,m.facts),f(u,m.why),f(p,m.note),xe(m.verbs)}}}async press(n,o,r,s,i){let{label:a,warning:d}=pe[s],l;if(d){let u=i&&y.Dialog.
 okButton({label:`${a}, and allow ${i.enough} seconds`}),p=y.Dialog.warnButton({label:i?`${a}, and drop items`:a}),h=[y.Dialog.cancelButton(),p,...u?[u]:[]],w=new J.Widget({node:c("div","question",c("p",
 "said",d))});i&&w.node.prepend(c("p","warning",i.text));let{button:x}=await(0,y.showDialog)({title:`${a} ${r}?`,body:w,buttons:h,defaultButton:0});if(!x.accept)return;x.label===u?.label&&(l=i?.enough)}
@@ -250,8 +258,8 @@ this.kernels=t.filter(n=>n.refused||n.runs?.length),this.problem=""}catch(t){thr
 the status bar.",autoStart:!0,optional:[W.ILabShell,W.ILayoutRestorer,U.ICommandPalette,ve.IStatusBar],activate(e,t,n,o,r){let s=new V,i=new K(e,s);e.shell.add(i,"left",{rank:250}),n?.add(i,i.id);let a=()=>{
 i.isVisible||e.shell.activateById(i.id)};e.commands.addCommand(ge,{label:"Show Streamweave runs",execute:a}),o?.addItem({command:ge,category:ye});let d=G(s,a);t?(ce(e,s,n),r?.registerStatusItem(d.id,{
 item:d,align:"left",rank:5})):(ue(e,s),e.shell.add(d,"menu",{rank:10500}))}},_e={id:"streamweave-lab:pictures",description:"Shows widgets that a loading page has overlooked, and the last picture of a \
-run whose kernel has ended.",autoStart:!0,optional:[F.INotebookTracker],activate(e,t){let n=o=>X(o.content,r=>{Y(r,o.sessionContext),me(r)});t?.forEach(n),t?.widgetAdded.connect((o,r)=>n(r))}},Be={id:"\
-streamweave-lab:quickstart",description:"Opens the quickstart notebook.",autoStart:!0,optional:[F.INotebookTracker,U.ICommandPalette,be.ILauncher].filter(Boolean),activate(e,t,n,o){oe(e,t),n?.addItem(
+run whose kernel has ended.",autoStart:!0,optional:[z.INotebookTracker],activate(e,t){let n=o=>X(o.content,r=>{Y(r,o.sessionContext),me(r)});t?.forEach(n),t?.widgetAdded.connect((o,r)=>n(r))}},Be={id:"\
+streamweave-lab:quickstart",description:"Opens the quickstart notebook.",autoStart:!0,optional:[z.INotebookTracker,U.ICommandPalette,be.ILauncher].filter(Boolean),activate(e,t,n,o){oe(e,t),n?.addItem(
 {command:T,category:ye,args:{isPalette:!0}}),o?.add({command:T,category:"Other",rank:1})}},$e=[We,_e,Be];
 })((name) => packages[name]);
     return () => module.exports;
