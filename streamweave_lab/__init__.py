@@ -33,6 +33,7 @@ from streamweave_lab.graph.fields.expressions import Expression, col
 from streamweave_lab.graph.fields.settings import setting
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, Step
+from streamweave_lab.graph.parts.part import Part
 from streamweave_lab.graph.port import In, Out
 from streamweave_lab.graph.quiet import Quiet
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
@@ -182,6 +183,7 @@ __all__ = [
     "OpenedRecord",
     "Out",
     "Pane",
+    "Part",
     "Pending",
     "PerKey",
     "PostgresStore",

@@ -28,6 +28,8 @@ from streamweave_lab.graph.fields.tracing import field_uses
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item, show_item
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import OwnNames
+from streamweave_lab.graph.parts.membership import combined_membership, outermost_parts, supervision_in
+from streamweave_lab.graph.parts.part import Part, as_paths
 from streamweave_lab.graph.port import ClosedPath, Port
 from streamweave_lab.graph.quiet import Quiet, as_quiet
 from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisions
@@ -65,7 +67,7 @@ class Graph(OwnNames):
     ```
 
     `nodes` maps names to nodes in topological order, sources first. `edges` has the edges in the order in which you
-    drew them.
+    drew them. Both include those of each `Part` that is among the paths, or that a path uses.
 
     - `redact(port, item)` returns what may be shown of an item outside the graph, for example when a port such as
       "parse.out" is tapped. By default that is the item's `repr`, cut to 200 characters. If you give such a function,
@@ -93,6 +95,9 @@ class Graph(OwnNames):
     _max_ages: Mapping[str, float] = {}
     """By node, in seconds. A graph that an earlier release has packed has none."""
 
+    _membership: Mapping[str, tuple[str, ...]] = {}
+    """The parts of each node. A graph that an earlier release has packed has none."""
+
     _built_by: object = None
     """The function that has made this graph from a configuration, if that is known."""
 
@@ -111,14 +116,14 @@ class Graph(OwnNames):
     def __init__(
         self,
         name: str,
-        *paths: ClosedPath | Node,
+        *paths: ClosedPath | Node | Part,
         redact: Redact = show_item,
         supervise: Mapping[str, Supervision | Policy] | None = None,
         quiet: Mapping[str, Quiet | Duration] | None = None,
         max_age: Mapping[str, Duration] | None = None,
         drills: bool = False,
     ) -> None:
-        if isinstance(name, ClosedPath | Node):
+        if isinstance(name, ClosedPath | Node | Part):
             raise GraphError('the name of a graph comes first, before its paths: Graph("name", source >> sink)')
         if not isinstance(name, str) or not re.fullmatch(r"[A-Za-z0-9_.-]+", name):
             raise GraphError(f"{name!r} is not a valid graph name: use only A to Z, a to z, digits, '_', '.' and '-'")
@@ -128,10 +133,14 @@ class Graph(OwnNames):
         self.name = name
         self.redact = redact
         self.drills = drills
-        self.nodes, self.edges = check_drawing(name, paths)
+        owner, drawn = f"graph {name!r}", as_paths(paths)
+        self.nodes, self.edges = check_drawing(owner, drawn)
+        parts = outermost_parts(drawn)
+        # In `extended`, the graph has the membership of its original already.
+        self._membership = combined_membership(owner, [self._membership, *(part._membership for part in parts)])
         self._declarations = declarations_in(self.nodes.values())  # of each `sw.setting`, by name
         self._field_uses = field_uses(self.nodes.values(), self.edges, {})
-        self.supervise = as_supervisions(name, self.nodes, supervise or {})
+        self.supervise = supervision_in(parts) | as_supervisions("graph", name, self.nodes, supervise or {})
         self._quiet = as_quiet(name, self.nodes, quiet or {})
         self._max_ages = as_max_ages(name, self.nodes, {} if max_age is None else max_age)
 
@@ -173,7 +182,7 @@ class Graph(OwnNames):
                 raise GraphError(f"graph {self.name!r}: {problem}")
         return class_for(declarations.values()) if declarations else NoSettings
 
-    def extended(self, *paths: ClosedPath, supervise: Mapping[str, Supervision | Policy] | None = None) -> Graph:
+    def extended(self, *paths: ClosedPath | Part, supervise: Mapping[str, Supervision | Policy] | None = None) -> Graph:
         """Return a graph that has these paths and policies too, and the name and other options of this one.
 
         `graph.extended(graph["parse"].error >> sw.Collect("bad"))` keeps the items that "parse" refuses.
@@ -503,5 +512,5 @@ class Graph(OwnNames):
         return redact_error(self.redact, error)
 
 
-for _kind in (Graph, Node, Port, ClosedPath):
+for _kind in (Graph, Node, Part, Port, ClosedPath):
     NoValue.register(_kind)

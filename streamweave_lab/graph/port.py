@@ -1,16 +1,16 @@
 """Ports, the edges between them, and the operator `>>` that draws edges.
 
 `a >> b >> c` changes no node. It returns a path, which is a tuple of edges that `Graph(…)` collects. The left side of
-`>>` is an `Outlet`, whose `_tail()` is the port at which the edge starts. The right side is an `Inlet`, whose `_head()`
-is the port at which it ends. Methods under `if not TYPE_CHECKING` exist only to explain a wrong use at run time; type
-checkers must not see them, or they would accept that use.
+`>>` is an `Outlet`, whose `_tail()` says where the edge starts. The right side is an `Inlet` or a path, whose `_head()`
+says where it ends. Methods under `if not TYPE_CHECKING` exist only to explain a wrong use at run time; type checkers
+must not see them, or they would accept that use.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from inspect import isfunction
-from typing import TYPE_CHECKING, Any, Generic, overload
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Self, overload
 
 from typing_extensions import TypeVar
 
@@ -18,6 +18,7 @@ from streamweave_lab.errors import GraphError
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.node import Node, Step
+    from streamweave_lab.graph.parts.part import Part
 
 # With this bound, pyright and mypy accept a lambda without annotations: `Map("twice", lambda n: 2 * n)`.
 I_contra = TypeVar("I_contra", contravariant=True, bound=Any, default=Any)
@@ -31,12 +32,21 @@ In front of a slow node it holds far fewer, because the engine makes the sources
 """
 
 
-class Inlet(Generic[I_contra]):
-    """The right side of `>>`: an input port, a Step or a Sink."""
+class Side(NamedTuple):
+    """One side of `>>`: the ports to connect, and the edges and parts that come with them."""
 
-    def _head(self) -> In[Any]:
-        """Return the port to which an edge leads. For a node, that is `in_`."""
-        return self.in_  # type: ignore[attr-defined, no-any-return]  # ports override this
+    ports: tuple[Any, ...]
+    """Only a port of a part can stand for more than one."""
+    edges: tuple[Edge, ...] = ()
+    parts: tuple[Part, ...] = ()
+
+
+class Inlet(Generic[I_contra]):
+    """The right side of `>>`: an input port, a Step, a Sink or a Part."""
+
+    def _head(self) -> Side:
+        """Return where an edge ends. For a node, that is `in_`."""
+        return Side((self.in_,))  # type: ignore[attr-defined]  # ports and parts override this
 
     if not TYPE_CHECKING:
 
@@ -48,26 +58,29 @@ class Inlet(Generic[I_contra]):
 
 
 class Outlet(Generic[O_co]):
-    """The left side of `>>`: an output port, a Source, a Step, or a path that ends in a Step."""
+    """The left side of `>>`: an output port, a Source, a Step, a Part, or a path that ends in one of these."""
 
-    def _tail(self) -> Out[O_co]:
-        """Return the port from which an edge leads. For a node, that is `out`."""
-        return self.out  # type: ignore[attr-defined, no-any-return]  # ports and paths override this
-
-    def _edges_before(self) -> tuple[Edge, ...]:
-        """Return the edges of the path so far."""
-        return ()
+    def _tail(self) -> Side:
+        """Return where an edge starts. For a node, that is `out`."""
+        return Side((self.out,))  # type: ignore[attr-defined]  # ports, parts and paths override this
 
     @overload
     def __rshift__(self, target: Step[O_co, T]) -> Path[T]: ...
     @overload
-    def __rshift__(self, target: Inlet[O_co]) -> ClosedPath: ...
+    def __rshift__(self, target: Part[O_co, T] | Path[T]) -> Path[T]: ...
+    @overload
+    def __rshift__(self, target: Inlet[O_co] | ClosedPath) -> ClosedPath: ...
     def __rshift__(self, target: Any) -> Any:
         """Draw an edge to `target`. The result is a path, which continues from the `out` of `target` if it has one."""
-        if not isinstance(target, Inlet):
+        receiver = _start_of(target)
+        if not isinstance(receiver, Inlet):
             raise GraphError(f"{self!r} >> {target!r}: {_hint_for_wrong_target(target, _as_code(self))}")
-        edges = (*self._edges_before(), Edge(self._tail(), target._head()))
-        return Path(edges, target._tail()) if isinstance(target, Outlet) else ClosedPath(edges)
+        tail, head = self._tail(), target._head()
+        drawn = tuple(Edge(source, into) for source in tail.ports for into in head.ports)
+        edges = (*tail.edges, *drawn, *head.edges)
+        last = target._last if isinstance(target, ClosedPath) else drawn
+        kind = Path if isinstance(target, Outlet) else ClosedPath
+        return kind(edges, (*tail.parts, *head.parts), _start_of(self), target, last)
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -84,15 +97,15 @@ class Port:
 class In(Port, Inlet[I_contra]):
     """An input port. Draw to it with `a >> b.left`; several edges into one port are merged in arrival order."""
 
-    def _head(self) -> In[Any]:
-        return self
+    def _head(self) -> Side:
+        return Side((self,))
 
 
 class Out(Port, Outlet[T]):  # invariant, so that type checkers find a wrong item in `emit(port, item)`
     """An output port. Draw from it with `a.error >> b`; of several edges from one port each gets every item."""
 
-    def _tail(self) -> Out[T]:
-        return self
+    def _tail(self) -> Side:
+        return Side((self,))
 
 
 @dataclass(frozen=True, eq=False)
@@ -111,21 +124,36 @@ class Edge:
         return f"{self.source!r} -> {self.target!r}"
 
 
+@dataclass(eq=False, repr=False)
 class ClosedPath:
     """Edges that end in a sink or in a named input port, so that the path cannot continue."""
 
-    def __init__(self, edges: tuple[Edge, ...]) -> None:
-        self.edges = edges
+    edges: tuple[Edge, ...]
+    parts: tuple[Part, ...] = ()
+    """The parts that it uses. `edges` has their edges too."""
+    _start: Any = None
+    """The node, port or part before its first `>>`."""
+    _end: Any = None
+    """What stands after its last `>>`."""
+    _last: tuple[Edge, ...] = ()
+    """The edges that its last `>>` has drawn."""
 
-    def capacity(self, items: int) -> ClosedPath:
+    def capacity(self, items: int) -> Self:
         """Return the same path with room for at most `items` items on its last edge.
 
         In front of a slow node, such an edge really fills up. An edge without a capacity of its own holds only a
-        fraction of a second of that node's work.
+        fraction of a second of that node's work. If the path ends in a part, this is about the edge into the part.
 
         Raises: GraphError if `items` is less than 1.
         """
-        return ClosedPath(_with_capacity(self.edges, items))
+        last = self._last or self.edges[-1:]
+        if items < 1:
+            raise GraphError(f"{last[-1]!r}: a channel must hold at least 1 item, not {items}")
+        bounded = {edge: replace(edge, capacity=items) for edge in last}
+        return replace(self, edges=tuple(bounded.get(edge, edge) for edge in self.edges), _last=(*bounded.values(),))
+
+    def _head(self) -> Side:
+        return Side(self._start._head().ports, self.edges, self.parts)
 
     def __repr__(self) -> str:
         return ", ".join(map(repr, self.edges))
@@ -134,7 +162,9 @@ class ClosedPath:
 
         def __rshift__(self, target: object) -> object:
             node = self.edges[-1].target.node
-            if [*node.outputs] == ["error"]:  # a sink has no other output
+            if part := next((part for part in self.parts if node.name in part.nodes), None):
+                hint = f"this path ends in the part {part.name}; begin another path at that part or one of its outputs"
+            elif [*node.outputs] == ["error"]:  # a sink has no other output
                 hint = f"{node.name} is a sink, where a path ends; draw {target!r} from a node before it"
             else:
                 hint = f"this path ends here; {named_outputs(node)}"
@@ -142,34 +172,15 @@ class ClosedPath:
 
 
 class Path(Outlet[O_co], ClosedPath):
-    """Edges that end in a node with the port `out`. `>>` continues from there."""
+    """Edges that end in a node with the port `out`, or in a part. `>>` continues from there."""
 
-    def __init__(self, edges: tuple[Edge, ...], tail: Out[O_co]) -> None:
-        ClosedPath.__init__(self, edges)
-        self._end = tail
-
-    def capacity(self, items: int) -> Path[O_co]:
-        """Return the same path with room for at most `items` items on its last edge.
-
-        In front of a slow node, such an edge really fills up. An edge without a capacity of its own holds only a
-        fraction of a second of that node's work.
-
-        Raises: GraphError if `items` is less than 1.
-        """
-        return Path(_with_capacity(self.edges, items), self._end)
-
-    def _tail(self) -> Out[O_co]:
-        return self._end
-
-    def _edges_before(self) -> tuple[Edge, ...]:
-        return self.edges
+    def _tail(self) -> Side:
+        return Side(self._end._tail().ports, self.edges, self.parts)
 
 
-def _with_capacity(edges: tuple[Edge, ...], items: int) -> tuple[Edge, ...]:
-    *before, last = edges
-    if items < 1:
-        raise GraphError(f"{last!r}: a channel must hold at least 1 item, not {items}")
-    return (*before, Edge(last.source, last.target, items))
+def _start_of(drawn: object) -> object:
+    """Return the node, port or part with which a path begins. Anything else is its own start."""
+    return drawn._start if isinstance(drawn, ClosedPath) else drawn
 
 
 # --- Hints: what to draw instead ---
@@ -183,6 +194,11 @@ def named_outputs(node: Node) -> str:
 
 def _hint_for_wrong_target(target: Any, source: str) -> str:
     """Return what to draw from `source` instead of `target`, to which no edge can lead."""
+    if isinstance(target, ClosedPath):
+        start = target._start
+        if isinstance(start, Port):
+            return f"the path on the right begins at the output {start!r}; draw to {start.node.name} in another path"
+        return f"the path on the right begins at {start!r}; {_hint_for_wrong_target(start, source)}"
     if names := _ends_as_code(target):
         return "draw one edge to each of them: " + ", ".join(f"{source} >> {name}" for name in names)
     if isfunction(target):

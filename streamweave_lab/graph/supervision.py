@@ -91,12 +91,12 @@ def guarantee_under(supervision: Supervision | None, promised: str, *, keeps_ref
 
 
 def as_supervisions(
-    graph: str, nodes: Iterable[str], given: Mapping[str, Supervision | Policy]
+    kind: Literal["graph", "part"], owner: str, nodes: Iterable[str], given: Mapping[str, Supervision | Policy]
 ) -> dict[str, Supervision]:
-    """Return the Supervision of each node that has one. Raises: GraphError if the graph has no such node."""
+    """Return the Supervision of each node that has one. Raises: GraphError if the owner has no such node."""
     if not hasattr(given, "items"):
-        raise GraphError(f'graph {graph!r}: supervise= needs a policy for each node, such as {{"parse": "skip"}}')
+        raise GraphError(f'{kind} {owner!r}: supervise= needs a policy for each node, such as {{"parse": "skip"}}')
     known = set(nodes)
     if unknown := [name for name in given if name not in known]:
-        raise GraphError(f"graph {graph!r}: supervise= names {', '.join(unknown)}, but the graph has no such node")
+        raise GraphError(f"{kind} {owner!r}: supervise= names {', '.join(unknown)}, but the {kind} has no such node")
     return {name: each if isinstance(each, Supervision) else Supervision(policy=each) for name, each in given.items()}

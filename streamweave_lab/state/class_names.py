@@ -135,6 +135,7 @@ FIRST_NAMES: Final = {
     "graph.node:Node": "streamweave_lab.graph.node:Node",
     "graph.node:Sink": "streamweave_lab.graph.node:Sink",
     "graph.node:Step": "streamweave_lab.graph.node:Step",
+    "graph.parts.part:Part": "streamweave_lab.graph.parts.part:Part",
     "graph.port:Edge": "streamweave_lab.graph.port:Edge",
     "graph.port:In": "streamweave_lab.graph.port:In",
     "graph.port:Out": "streamweave_lab.graph.port:Out",

@@ -273,6 +273,8 @@ class NodeStatus(_Document):
     """Those of them that it has passed on or matched."""
     recent_yield: float | None = None
     """The share of the items that it has lately judged, which it has `passed`: 0 to 1."""
+    part: tuple[str, ...] = ()
+    """The name of each `sw.Part` that it belongs to, the outermost first."""
 
     @property
     def is_away(self) -> bool:

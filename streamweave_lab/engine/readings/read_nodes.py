@@ -188,6 +188,7 @@ class NodeReader:
             traits=summary.traits[node.name],
             limited_by=None if usage is None else usage.limited_by,
             **summary.signals[node.name],
+            part=run.graph._membership.get(node.name, ()),
         )
 
     def _state(self, runner: NodeRunner) -> NodeState:

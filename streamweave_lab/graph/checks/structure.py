@@ -27,7 +27,7 @@ from streamweave_lab.graph.own_names import keep_attributes_apart
 from streamweave_lab.graph.port import ClosedPath, Edge
 from streamweave_lab.graph.source import Source, written_options
 
-_OPTIONAL_OUTPUTS = {"error", "late", "left_only", "right_only", "excess"}
+OPTIONAL_OUTPUTS = {"error", "late", "left_only", "right_only", "excess"}
 """Output ports that need no edge. Items that leave there are failures, or are dropped on purpose and counted."""
 
 
@@ -39,8 +39,12 @@ class WarnsAboutGraph:
         raise NotImplementedError
 
 
-def check_drawing(graph: str, paths: tuple[Any, ...]) -> tuple[dict[str, Node], tuple[Edge, ...]]:
+def check_drawing(
+    owner: str, paths: tuple[Any, ...], *, may_be_open: bool = False
+) -> tuple[dict[str, Node], tuple[Edge, ...]]:
     """Return the nodes of `paths` by name, in topological order, and their edges in the order of drawing.
+
+    `owner` is a text such as "graph 'shop'". With `may_be_open`, as in a part, ports need no edges.
 
     Raises: GraphError that names everything that is wrong.
     """
@@ -52,7 +56,8 @@ def check_drawing(graph: str, paths: tuple[Any, ...]) -> tuple[dict[str, Node], 
         keep_attributes_apart(node)
     ordered, unordered = _topological_order(nodes, edges)
     problems += _repeated_names(nodes)
-    problems += _unconnected_ports(nodes, edges)
+    if not may_be_open:
+        problems += _unconnected_ports(nodes, edges)
     problems += [problem for edge in edges if (problem := type_problem(edge))]
     problems += _unusable_times(nodes)
     problems += dict.fromkeys(problems_of_settings(nodes))
@@ -64,7 +69,7 @@ def check_drawing(graph: str, paths: tuple[Any, ...]) -> tuple[dict[str, Node], 
             f"use sw.Iterate(name, f, until=…, limit=…)"
         )
     if problems:
-        raise GraphError(_message(graph, problems))
+        raise GraphError(_message(owner, problems))
     return {node.name: node for node in ordered}, edges
 
 
@@ -79,7 +84,7 @@ def check_start(graph: str, nodes: Iterable[Node], config: object) -> None:
     problems = [problem for node in nodes for problem in (*missing_logic(node), *uncallable_hooks(node))]
     problems += [problem for node in nodes for problem in node._conflicts_with(nodes)]
     if problems:
-        raise GraphError(_message(graph, problems))
+        raise GraphError(_message(f"graph {graph!r}", problems))
     from streamweave_lab.config.model import Config
 
     if isinstance(config, type) and issubclass(config, Config):
@@ -102,10 +107,10 @@ def show_graph_warnings(graph: str, nodes: Iterable[Node], edges: Sequence[Edge]
                 warnings.warn_explicit(f"graph {graph!r}: {warning}", RuntimeWarning, "streamweave_lab", 0)
 
 
-def _message(graph: str, problems: list[str]) -> str:
+def _message(owner: str, problems: list[str]) -> str:
     if len(problems) == 1:
-        return f"graph {graph!r}: {problems[0]}"
-    return f"graph {graph!r} has {len(problems)} problems:" + "".join(f"\n- {problem}" for problem in problems)
+        return f"{owner}: {problems[0]}"
+    return f"{owner} has {len(problems)} problems:" + "".join(f"\n- {problem}" for problem in problems)
 
 
 def _unique_edges(paths: tuple[Any, ...]) -> tuple[tuple[Edge, ...], list[str]]:
@@ -141,7 +146,7 @@ def _unconnected_ports(nodes: list[Node], edges: tuple[Edge, ...]) -> Iterator[s
                 hint = ", or derive its class from sw.Node, because a Step always has `in`" if unneeded else ""
                 yield f"nothing leads to {node.name}.{port}; draw an edge to it{hint}"
         for port in node.outputs:
-            if port not in _OPTIONAL_OUTPUTS and (node, port) not in connected_outputs:
+            if port not in OPTIONAL_OUTPUTS and (node, port) not in connected_outputs:
                 yield (
                     f"{node.name}.{port} leads nowhere, so its items would be lost; "
                     f"draw an edge from it to a step or a sink"

@@ -48,7 +48,9 @@ class GraphShape:
 
 def shape_of(graph: Graph) -> GraphShape:
     """Return the shape of a graph."""
-    nodes = tuple(NodeShape(node.name, node.kind, role_of(node)) for node in graph)
+    nodes = tuple(
+        NodeShape(node.name, node.kind, role_of(node), graph._membership.get(node.name, ())) for node in graph
+    )
     return GraphShape(graph.name, nodes, tuple(EdgeShape(repr(e.source), repr(e.target)) for e in graph.edges))
 
 

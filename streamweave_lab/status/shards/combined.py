@@ -114,7 +114,9 @@ def combine(
     # The guarantee, such as "at least once", that holds for each source and sink in this graph.
     delivered = deliveries(graph, _promises(graph, node_parts), has_store=has_store)
     nodes = tuple(
-        _combine_node(each, node_parts[name], shard_counts[name], (advice or {}).get(name), loads, delivered.get(name))
+        _combine_node(
+            graph, each, node_parts[name], shard_counts[name], (advice or {}).get(name), loads, delivered.get(name)
+        )
         for name, each in graph.nodes.items()
     )
     nodes = tuple(_with_lateness(each, graph, node_parts) for each in nodes)
@@ -238,7 +240,13 @@ def _seconds_ahead(awaited: AwaitedStatus) -> float:
 
 
 def _combine_node(
-    node: Node, parts: Sequence[NodeStatus], shards: int, advice: str | None, loads: Loads, delivery: Delivery | None
+    graph: Graph,
+    node: Node,
+    parts: Sequence[NodeStatus],
+    shards: int,
+    advice: str | None,
+    loads: Loads,
+    delivery: Delivery | None,
 ) -> NodeStatus:
     """Combine the `parts` of a node, one from each shard that has answered. The node runs on `shards` shards."""
     counts: dict[str, Any] = {field: sum(getattr(each, field) for each in parts) for field in _COUNTS}
@@ -262,6 +270,7 @@ def _combine_node(
         name=node.name,
         kind=node.kind,
         role=role_of(node),
+        part=graph._membership.get(node.name, ()),
         state=next((state for state in _NODE_STATES if any(each.state == state for each in parts)), "idle"),
         items_in=sum_counts([dict.fromkeys(node.inputs, 0), *(each.items_in for each in parts)]),
         items_out=sum_counts([dict.fromkeys(node.outputs, 0), *(each.items_out for each in parts)]),
