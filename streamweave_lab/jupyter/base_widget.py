@@ -4,6 +4,7 @@
   each message to its widget as it arrives. The kernel delivers it again later, and that duplicate is dropped.
 - Such a kernel may also refuse to send from a background thread; `let_this_thread_send` prevents that.
 - The browser reports when an output with the widget is drawn or cleared, so the widget knows whether it is still used.
+- The CSS class `sw-widget` fits it into the boxes of ipywidgets.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ class BaseWidget(anywidget.AnyWidget):
         """Whether any output was ever cleared. Before that, an empty `_outputs` only means "not drawn yet"."""
         let_this_thread_send()
         deliver_messages_early(_deliver_early)
-        super().__init__(model_id=model_id, _id=model_id, **traits)
+        super().__init__(model_id=model_id, _id=model_id, _dom_classes=["sw-widget"], **traits)
         _WIDGETS[model_id] = self
 
     def __repr__(self) -> str:

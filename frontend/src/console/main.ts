@@ -1,4 +1,5 @@
 // The console of one run. A page has one link to the kernel, and one view for each cell that shows the run.
+// Single widgets are further views on that link; see ../single/main.ts.
 
 import "../shared/theme.css";
 import "./console.css";
@@ -6,7 +7,7 @@ import { announce, keepReceiving, type Managed } from "../shared/comm.js";
 import { adviceList } from "./advice/list.js";
 import { buttons } from "./buttons.js";
 import { chartsPanel } from "./charts.js";
-import { h, keepKeys, type Part, setAttribute } from "./dom.js";
+import { h, type Part } from "./dom.js";
 import { drawerPanel } from "./drawer/drawer.js";
 import { eventsPanel, isTrouble } from "./events.js";
 import { failurePanel } from "./failure.js";
@@ -17,28 +18,30 @@ import { portsPanel } from "./ports.js";
 import { pressurePanel } from "./pressure.js";
 import { progressPanel } from "./progress.js";
 import { isBad, runsNotice, runsPanel } from "./runs.js";
-import { Selection } from "./selection.js";
+import type { Selection } from "./selection.js";
 import { awayCount, serversPanel } from "./servers.js";
 import { settingsPanel } from "./settings/panel.js";
 import { shardsPanel } from "./shards.js";
 import { checkpointsPanel, failedCheckpoints } from "./signals/checkpoints.js";
 import { findingLines } from "./signals/lines.js";
 import { nodesPanel } from "./signals/nodes.js";
+import { showSingle } from "./singles/singles.js";
 import { timeSlider } from "./slider.js";
 import { tabs } from "./tabs.js";
 import { tiles } from "./tiles.js";
+import { Choice, type Page, showView } from "./view.js";
 
-function page(link: Link, selection: Selection, redraw: () => void) {
+function page(link: Link, selection: Selection, redraw: () => void): Page {
   const { store } = link;
   const controls = buttons(link, store, () => below.show("Settings"));
   const slider = timeSlider(store);
-  const head = header(store, controls.element, controls.outcome);
+  const head = header(store, controls.element, controls.outcome, selection);
   const news = notice(store);
-  const failure = failurePanel(store);
-  const runs = runsNotice(store);
+  const failure = failurePanel(store, selection);
+  const runs = runsNotice(store, selection);
   const figures = tiles(store, selection);
   const found = findingLines(store, selection, (tab) => below.show(tab));
-  const advice = adviceList(link);
+  const advice = adviceList(link, undefined, selection);
   const stage: Part[] = [graphPanel(store, selection), drawerPanel(link, store, selection)];
   const below = tabs(
     [
@@ -48,7 +51,7 @@ function page(link: Link, selection: Selection, redraw: () => void) {
       { name: "Progress", make: () => progressPanel(store, selection) },
       {
         name: "Checkpoints",
-        make: () => checkpointsPanel(store),
+        make: () => checkpointsPanel(store, selection),
         applies: () => Boolean(store.live.kept),
         troubles: () => failedCheckpoints(store),
       },
@@ -60,7 +63,7 @@ function page(link: Link, selection: Selection, redraw: () => void) {
       },
       {
         name: "Events",
-        make: () => eventsPanel(store),
+        make: () => eventsPanel(store, selection),
         troubles: () => store.events.filter((event) => !event.earlier && isTrouble(store, event)).length,
       },
       {
@@ -76,7 +79,7 @@ function page(link: Link, selection: Selection, redraw: () => void) {
         troubles: () => store.earlier.filter(isBad).length,
       },
       { name: "Charts", make: () => chartsPanel(store, selection) },
-      { name: "Settings", make: () => settingsPanel(link, store) },
+      { name: "Settings", make: () => settingsPanel(link, store, selection) },
     ],
     slider.element,
     redraw,
@@ -92,76 +95,8 @@ function page(link: Link, selection: Selection, redraw: () => void) {
     h("div", { class: "sw-stage" }, ...stage.map((part) => part.element)),
     below.element,
   );
-  keepKeys(root);
   const parts: Part[] = [found, below, ...stage, head, controls, news, failure, runs, figures, advice, slider]; // those that measure the page come first
   return { root, parts };
-}
-
-function render(link: Link, el: HTMLElement): () => void {
-  const { store } = link;
-  const view = {};
-  let onScreen = false;
-  let seen = false;
-  let asked = false;
-  let drawnAt = 0;
-  const draw = () => {
-    asked = false;
-    if (!seen) return;
-    drawnAt = performance.now();
-    setAttribute(root, "data-chosen", selection.current !== null);
-    for (const part of parts) update(part);
-  };
-  const ask = () => {
-    if (asked || !seen) return;
-    asked = true;
-    requestAnimationFrame(draw);
-  };
-  const selection = new Selection(store.topology, () => {
-    link.choose(view, selection.node ? [selection.node] : []);
-    ask();
-  });
-  const { root, parts } = page(link, selection, ask);
-  el.append(root);
-
-  const look = () => {
-    const now = onScreen && document.visibilityState === "visible";
-    if (now === seen) return;
-    seen = now;
-    link.setVisible(view, seen);
-    ask();
-  };
-  const observer = new IntersectionObserver((entries) => {
-    onScreen = entries[entries.length - 1].isIntersecting;
-    look();
-  });
-  observer.observe(root);
-  document.addEventListener("visibilitychange", look);
-  store.listeners.add(ask);
-  // Without frames the uptime must still advance, and silence must be noticed.
-  const clock = setInterval(() => performance.now() - drawnAt > 500 && ask(), 1000);
-
-  return () => {
-    seen = false;
-    clearInterval(clock);
-    observer.disconnect();
-    document.removeEventListener("visibilitychange", look);
-    store.listeners.delete(ask);
-    for (const part of parts) part.close?.();
-    link.setVisible(view, false);
-    root.remove();
-  };
-}
-
-const failed = new WeakSet<Part>();
-
-/** If one part cannot be drawn, the others still are. The browser reports the error once. */
-function update(part: Part): void {
-  try {
-    part.update();
-  } catch (error) {
-    if (!failed.has(part)) reportError(error);
-    failed.add(part);
-  }
 }
 
 export default () => {
@@ -173,17 +108,19 @@ export default () => {
       return () => link.close();
     },
     render({ model, el }: { model: Model; el: HTMLElement }) {
-      const leave = announce(model);
-      let close = render(link, el);
+      const { single } = el.dataset;
+      const leave = single ? undefined : announce(model); // a single widget announces itself
+      const show = () => (single ? showSingle(link, el, single) : showView(link, el, page, new Choice(link.store)));
+      let close = show();
       const again = () => {
         close();
-        close = render(link, el);
+        close = show();
       };
       link.onNewGraph.add(again);
       return () => {
         link.onNewGraph.delete(again);
         close();
-        leave();
+        leave?.();
       };
     },
   };

@@ -1,7 +1,10 @@
-// Looks after the comm, which is Jupyter's channel of messages between a widget and its kernel.
+// The browser's side of BaseWidget. It brings the styles that fit a widget into boxes, and looks after the comm, which
+// is Jupyter's channel of messages between a widget and its kernel.
 //
 // If a busy page needs more than 2 s to load a widget's module, anywidget 0.11 still draws the widget, but drops every
 // message to it from then on. A few charts on a slow machine are enough for that.
+
+import "./boxes.css";
 
 type Handler = (message: unknown) => unknown;
 

@@ -1,0 +1,128 @@
+// Which parts of the console each single widget shows. The names are those of `_shows` in jupyter/widgets/kinds.py.
+
+import "./singles.css";
+import { buttons } from "../buttons.js";
+import { button, h, type Part, setText, setVisible } from "../dom.js";
+import { drawerPanel } from "../drawer/drawer.js";
+import { failurePanel } from "../failure.js";
+import { graphPanel } from "../graph.js";
+import { header, notice } from "../header.js";
+import type { Link } from "../link.js";
+import { pressurePanel } from "../pressure.js";
+import { progressPanel } from "../progress.js";
+import type { Selection } from "../selection.js";
+import { settingsPanel } from "../settings/panel.js";
+import { findingLines } from "../signals/lines.js";
+import { nodesPanel } from "../signals/nodes.js";
+import type { Store } from "../store.js";
+import { bottleneckTile, frontierTile, throughputTile } from "../tiles.js";
+import { Choice, showView } from "../view.js";
+
+type Make = (store: Store, selection: Selection, link: Link) => Part[];
+
+const SINGLES: Record<string, Make> = {
+  Readiness: (store, selection) => [
+    inside(
+      "sw-strip",
+      header(store, h("span", { hidden: true }), h("span", { hidden: true }), selection),
+      findingLines(store, selection, () => {}), // it has no tabs, so the style hides the buttons that lead there
+    ),
+    notice(store),
+    failurePanel(store, selection),
+  ],
+  Throughput: (store) => [large(throughputTile(store))],
+  Backpressure: (store, selection) => [large(bottleneckTile(store, selection))],
+  "Backpressure table": (store, selection) => [
+    large(bottleneckTile(store, selection)),
+    sheet(pressurePanel(store, selection)),
+  ],
+  Frontier: (store, selection) => [large(frontierTile(store, selection))],
+  "Frontier table": (store, selection) => [
+    large(frontierTile(store, selection)),
+    sheet(progressPanel(store, selection)),
+  ],
+  Nodes: (store, selection) => [sheet(nodesPanel(store, selection))],
+  Diagram: (store, selection, link) => [
+    inside("sw-stage", graphPanel(store, selection), drawerPanel(link, store, selection)),
+  ],
+  Settings: (store, selection, link) => [sheet(settingsPanel(link, store, selection))],
+  Controls: controls,
+};
+
+/** The single widgets of a run share a selection, so a click in one shows the node in another. */
+const choices = new WeakMap<Store, Choice>();
+
+/** Show the single widget of this name in `el`. The result removes it. */
+export function showSingle(link: Link, el: HTMLElement, name: string): () => void {
+  const { store } = link;
+  const choice = choices.get(store) ?? new Choice(store);
+  choices.set(store, choice);
+  const page = () => {
+    const parts = SINGLES[name](store, choice.selection, link);
+    if (name !== "Readiness") parts.push(caveat(store)); // that one says it at length
+    const label = `${name} of run ${store.topology.graph}`;
+    const attributes = { class: "sw-console sw-single", role: "group", tabindex: -1, "aria-label": label };
+    return { root: h("div", attributes, ...parts.map((part) => part.element)), parts };
+  };
+  return showView(link, el, page, choice);
+}
+
+function inside(kind: string, ...parts: Part[]): Part {
+  return {
+    element: h("div", { class: kind }, ...parts.map((part) => part.element)),
+    update() {
+      for (const part of parts) part.update();
+    },
+    close() {
+      for (const part of parts) part.close?.();
+    },
+  };
+}
+
+function large(tile: Part): Part {
+  return inside("sw-single-figure", tile);
+}
+
+function sheet(panel: Part): Part {
+  return inside("sw-single-sheet", panel);
+}
+
+/** The buttons with their dialogs. Without a file, Reload leads to the settings, which then open below them. */
+function controls(store: Store, selection: Selection, link: Link): Part[] {
+  const settings = settingsPanel(link, store, selection);
+  const close = button("Close the settings", "close-settings", () => {
+    below.parentElement?.focus({ preventScroll: true }); // or the next key would reach the notebook
+    setVisible(below, false);
+  });
+  const below = h("div", { class: "sw-single-sheet", hidden: true }, settings.element, close);
+  const row = buttons(link, store, () => {
+    setVisible(below, true);
+    settings.update();
+  });
+  const name = h("strong", { class: "sw-short" }, store.topology.graph); // so that nobody drains the wrong run
+  const top = h("div", { class: "sw-single-controls" }, name, row.outcome, row.element);
+  return [
+    { ...row, element: h("div", {}, top, row.place) },
+    { ...settings, element: below, update: () => below.hidden || settings.update() },
+  ];
+}
+
+/** A line that says when a widget does not show a working run as it is now. In the console, the header does that. */
+function caveat(store: Store): Part {
+  const element = h("p", { class: "sw-single-caveat", hidden: true });
+  const update = () => {
+    const text = caveatText(store);
+    setText(element, text);
+    setVisible(element, text !== "");
+  };
+  return { element, update };
+}
+
+function caveatText(store: Store): string {
+  if (store.moment !== null && store.last) return `As at ${store.timeText(store.last.clock)}`;
+  if (store.recorded) return "From a record";
+  if (store.over) return store.summary.ending?.word ?? "Ended";
+  if (store.gone) return "The kernel is gone; last known state";
+  if (store.unheard()) return "No news; last known state";
+  return store.summary.shards?.standby ? "Standby; another process does the work" : "";
+}

@@ -1,0 +1,98 @@
+// A view is a console or a single widget in the page. It is drawn, and asks for frames, only while it can be seen.
+
+import { keepKeys, type Part, setAttribute } from "./dom.js";
+import type { Link } from "./link.js";
+import { Selection } from "./selection.js";
+import type { Store } from "./store.js";
+
+export interface Page {
+  root: HTMLElement;
+  /** In the order in which they are updated. */
+  parts: Part[];
+}
+
+type MakePage = (link: Link, selection: Selection, redraw: () => void) => Page;
+
+/** A selection that several views can follow. */
+export class Choice {
+  readonly listeners = new Set<() => void>();
+  readonly selection: Selection;
+
+  constructor({ topology }: Store) {
+    this.selection = new Selection(topology, () => {
+      for (const listener of this.listeners) listener();
+    });
+  }
+}
+
+/** Make a page and show it in `el`. The result removes it. */
+export function showView(link: Link, el: HTMLElement, page: MakePage, { selection, listeners }: Choice): () => void {
+  const { store } = link;
+  const view = {};
+  let onScreen = false;
+  let seen = false;
+  let asked = false;
+  let drawnAt = 0;
+  const draw = () => {
+    asked = false;
+    if (!seen) return;
+    drawnAt = performance.now();
+    setAttribute(root, "data-chosen", selection.current !== null);
+    for (const part of parts) update(part);
+  };
+  const ask = () => {
+    if (asked || !seen) return;
+    asked = true;
+    requestAnimationFrame(draw);
+  };
+  const chosen = () => {
+    link.choose(view, selection.node ? [selection.node] : []);
+    ask();
+  };
+  listeners.add(chosen);
+  chosen();
+  const { root, parts } = page(link, selection, ask);
+  keepKeys(root);
+  el.append(root);
+
+  const look = () => {
+    const now = onScreen && document.visibilityState === "visible";
+    if (now === seen) return;
+    seen = now;
+    link.setVisible(view, seen);
+    ask();
+  };
+  const observer = new IntersectionObserver((entries) => {
+    onScreen = entries[entries.length - 1].isIntersecting;
+    look();
+  });
+  observer.observe(root);
+  document.addEventListener("visibilitychange", look);
+  store.listeners.add(ask);
+  // Without frames the uptime must still advance, and silence must be noticed.
+  const clock = setInterval(() => performance.now() - drawnAt > 500 && ask(), 1000);
+
+  return () => {
+    seen = false;
+    clearInterval(clock);
+    observer.disconnect();
+    document.removeEventListener("visibilitychange", look);
+    store.listeners.delete(ask);
+    listeners.delete(chosen);
+    for (const part of parts) part.close?.();
+    link.setVisible(view, false);
+    root.remove();
+  };
+}
+
+const failed = new WeakSet<Part>();
+
+/** If one part cannot be drawn, the others still are. The browser reports the error once. */
+function update(part: Part): void {
+  try {
+    part.update();
+  } catch (error) {
+    if (!failed.has(part)) reportError(error);
+    failed.add(part);
+  }
+}
