@@ -3,6 +3,7 @@
 import { figureChart, MOST_LINES, rateChart } from "../shared/chart.js";
 import { button, h, type Part, setLongText, setText, setVisible } from "./dom.js";
 import { bareTime, bytes, duration, elapsed, percent } from "./format.js";
+import { linkWriter } from "./names.js";
 import type { Selection } from "./selection.js";
 import { oldestAge, stateBytes } from "./signals/figures.js";
 import type { Store } from "./store.js";
@@ -105,7 +106,17 @@ function throughputChart(store: Store, selection: Selection): Part {
     store.span = store.span === SECONDS_KEPT ? Infinity : SECONDS_KEPT;
     store.goTo(store.moment);
   });
+  const write = linkWriter(store, selection);
+  const lineOf = ({ name, ports }: (typeof nodes)[number]) => ({ name: { node: name }, ports });
   let chart: Required<Part> | undefined;
+  let shown = "";
+  const show = (lines: Parameters<typeof rateChart>[1]) => {
+    if (shown === JSON.stringify(lines)) return; // a link in the legend keeps the focus, and the chart its zoom
+    shown = JSON.stringify(lines);
+    chart?.close();
+    chart = rateChart(store, lines, 170, write);
+    place.replaceChildren(chart.element);
+  };
   let drawn = "";
   const update = () => {
     const wanted = JSON.stringify([filter.value, selection.node]);
@@ -116,11 +127,10 @@ function throughputChart(store: Store, selection: Selection): Part {
         .split(/[\s,]+/)
         .filter(Boolean);
       const found = nodes.filter(({ name }) => words.some((word) => name.toLowerCase().includes(word)));
-      const lines = found.length ? found : [...ends, ...nodes.filter(({ name }) => name === selection.node)];
+      const chosen = nodes.filter(({ name }) => name === selection.node);
+      const lines = found.length ? found.map(lineOf) : [...ends, ...chosen.map(lineOf)];
       setLongText(note, filterNote(found.length, words.length > 0));
-      chart?.close();
-      chart = rateChart(store, lines.slice(0, MOST_LINES), 150);
-      place.replaceChildren(chart.element);
+      show(lines.slice(0, MOST_LINES));
     }
     setText(span, store.span === SECONDS_KEPT ? "Whole record" : "Last ten minutes");
     setVisible(span, store.recorded !== null);

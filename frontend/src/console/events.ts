@@ -1,9 +1,11 @@
 // The tab Events, newest first. A click on an event shows all of its message.
 
 import { Table } from "../shared/table.js";
-import { h, type Part, setText, setVisible } from "./dom.js";
+import { h, type Part, setVisible } from "./dom.js";
 import type { RunEvent } from "./messages.js";
+import { linkWriter, naming } from "./names.js";
 import type { Selection } from "./selection.js";
+import { linkCell } from "./signals/cells.js";
 import type { Store } from "./store.js";
 
 const REFUSED = "node.item_refused";
@@ -12,7 +14,7 @@ export function isTrouble(store: Store, { level, event, node }: RunEvent): boole
   return level !== "info" && !(event === REFUSED && store.isConnected(`${node}.error`));
 }
 
-export function eventsPanel(store: Store, _selection?: Selection): Part {
+export function eventsPanel(store: Store, selection?: Selection): Part {
   const indexes = new Map<string | null, number>(store.topology.nodes.map(({ name }, i) => [name, i]));
   // Only the newest events about refused items are kept, but all refused items are counted.
   const timesOf = ({ event, node, times, earlier }: RunEvent) => {
@@ -21,6 +23,7 @@ export function eventsPanel(store: Store, _selection?: Selection): Part {
     return Math.max(times, store.last?.errors[index] || 0);
   };
   const whole = h("p", { class: "sw-message", role: "status", hidden: true });
+  const write = linkWriter(store, selection);
   let chosen: RunEvent | null = null;
   const table = new Table<RunEvent>({
     label: "Events",
@@ -29,7 +32,7 @@ export function eventsPanel(store: Store, _selection?: Selection): Part {
     selected: (event) => event === chosen,
     onSelect: (event) => {
       chosen = event === chosen ? null : event;
-      setText(whole, `${store.timeText(event.at)} ${event.event}: ${messageOf(event)}`);
+      write(whole, [`${store.timeText(event.at)} ${event.event}: `, ...naming(messageOf(event), [event.node])]);
       setVisible(whole, chosen !== null);
       table.update();
     },
@@ -42,7 +45,12 @@ export function eventsPanel(store: Store, _selection?: Selection): Part {
         trouble: (event) => event.level === "warning" && isTrouble(store, event),
       },
       { title: "Event", width: 150, value: ({ event }) => event },
-      { title: "Node", width: 110, value: ({ node }) => node },
+      {
+        title: "Node",
+        width: 130,
+        value: ({ node }) => node,
+        cell: linkCell(store, selection, ({ node }) => (node ? { node } : "–")),
+      },
       {
         title: "Times",
         hint: "how often it has happened; the newest is shown",
@@ -50,7 +58,11 @@ export function eventsPanel(store: Store, _selection?: Selection): Part {
         width: 72,
         value: timesOf,
       },
-      { title: "Message", value: messageOf },
+      {
+        title: "Message",
+        value: messageOf,
+        cell: linkCell(store, selection, (event) => naming(messageOf(event), [event.node])),
+      },
     ],
   });
   return { element: h("div", { class: "sw-events" }, table.element, whole), update: () => table.update(store.events) };

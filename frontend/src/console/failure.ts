@@ -4,6 +4,7 @@ import "./failure.css";
 import { copyable } from "./copyable.js";
 import { type Child, h, type Part, setText, setVisible } from "./dom.js";
 import type { FailureHelp } from "./messages.js";
+import { linkWriter, naming } from "./names.js";
 import type { Selection } from "./selection.js";
 import type { Store } from "./store.js";
 
@@ -12,10 +13,12 @@ export function failureOf({ summary, earlierRun }: Store): FailureHelp | null {
   return earlierRun ? null : (summary.failure ?? null);
 }
 
-export function failurePanel(store: Store, _selection?: Selection): Part {
+export function failurePanel(store: Store, selection?: Selection): Part {
   // It is always in the page, because screen readers announce only changes of what they know.
   const announced = h("p", { class: "sw-aside", role: "status" });
   const panel = h("section", { class: "sw-failure", "aria-label": "Failure", hidden: true });
+  const write = linkWriter(store, selection);
+  const title = h("h3");
   let drawn = "null";
   const update = () => {
     const failure = failureOf(store);
@@ -24,7 +27,8 @@ export function failurePanel(store: Store, _selection?: Selection): Part {
     drawn = next;
     setVisible(panel, failure !== null);
     setText(announced, failure ? `${headline(failure)}: ${failure.error}` : "");
-    panel.replaceChildren(...(failure ? [h("h3", {}, headline(failure)), facts(failure), ...ways(failure)] : []));
+    write(title, failure ? naming(headline(failure), [failure.node]) : "");
+    panel.replaceChildren(...(failure ? [title, facts(failure), ...ways(failure)] : []));
   };
   return { element: h("div", {}, announced, panel), update };
 }

@@ -3,7 +3,9 @@
 import { h, type Part, setAttribute, setText, setVisible } from "./dom.js";
 import { failureOf } from "./failure.js";
 import { capital, counted, duration } from "./format.js";
-import type { GraphNode } from "./messages.js";
+import { nodesOfEdge } from "./layout.js";
+import type { GraphNode, Summary } from "./messages.js";
+import { linkWriter, naming } from "./names.js";
 import type { Selection } from "./selection.js";
 import { SILENT, type Store } from "./store.js";
 import { icon } from "./tones.js";
@@ -15,7 +17,8 @@ const HOSTS: Record<string, string> = {
   cluster: "on several workers",
 };
 
-export function header(store: Store, buttons: Element, outcome: Element, _selection?: Selection): Part {
+export function header(store: Store, buttons: Element, outcome: Element, selection?: Selection): Part {
+  const write = linkWriter(store, selection);
   const stateIcon = icon();
   const ready = h("span", {});
   const pill = h("span", { class: "sw-pill", role: "status", "aria-live": "polite" }, stateIcon, ready);
@@ -33,7 +36,7 @@ export function header(store: Store, buttons: Element, outcome: Element, _select
       "div",
       { class: "sw-title" },
       pill,
-      h("h2", { class: "sw-short", title: store.topology.graph }, store.topology.graph),
+      h("h2", {}, store.topology.graph),
       past,
       outcome, // here its length cannot move the buttons
     ),
@@ -52,18 +55,25 @@ export function header(store: Store, buttons: Element, outcome: Element, _select
     setText(rest, factsOf(store));
     setVisible(past, store.moment !== null);
     if (store.moment !== null && store.last) setText(past, `as at ${store.timeText(store.last.clock)}`);
-    const { waiting, disorder = [] } = store.summary;
+    const { waiting, disorder = [], counts = [] } = store.summary;
     const shown = reasonsText(store);
-    setText(reasons, sentence(shown, store.topology.nodes));
+    write(reasons, naming(sentence(shown, store.topology.nodes), troubledNodes(store.summary)));
     setAttribute(reasons, "data-tone", needsWarning(store) ? "warning" : tone);
     setVisible(reasons, shown !== "" && !isUnknown(store)); // the notice says why there is no news
-    setText(waits, waiting ? `${capital(waiting.text)}.` : "");
+    write(waits, waiting ? naming(`${capital(waiting.text)}.`, [waiting.node]) : "");
     setAttribute(waits, "data-tone", waiting?.drops ? "short" : "warning");
     setVisible(waits, Boolean(waiting) && !isUnknown(store));
-    setText(unordered, disorder.join(" · "));
+    const unorderedNodes = counts.filter(({ field }) => field === "out_of_order").map(({ node }) => node);
+    write(unordered, naming(disorder.join(" · "), unorderedNodes));
     setVisible(unordered, disorder.length > 0);
   };
   return { element, update };
+}
+
+/** The nodes that the reasons, the losses or the end may name. */
+function troubledNodes({ reason_nodes = [], losses = [], failure }: Summary) {
+  const losers = losses.flatMap(({ place }) => (place.includes(" -> ") ? nodesOfEdge(place) : place));
+  return [...reason_nodes, ...losers, failure?.node];
 }
 
 function reasonsText(store: Store): string {

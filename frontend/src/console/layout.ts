@@ -7,3 +7,8 @@ export function nodeOf(port: string): string {
 export function portOf(port: string): string {
   return port.slice(port.lastIndexOf(".") + 1);
 }
+
+/** The sender and the receiver of an edge, such as "parse.out -> delays.in". */
+export function nodesOfEdge(edge: string): string[] {
+  return edge.split(" -> ").map(nodeOf);
+}

@@ -83,6 +83,8 @@ export interface Summary {
   ready: boolean;
   reasons: string[];
   causes?: string[];
+  /** For each reason, the node that it is about. */
+  reason_nodes?: (string | null)[];
   stale?: number | null;
   /** The sentence about the bottleneck, the edge on which items wait for it, and its name if it is a node. */
   bottleneck?: string | null;

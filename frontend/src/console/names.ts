@@ -6,6 +6,7 @@
 
 import "./names.css";
 import { h, setText } from "./dom.js";
+import { nodeOf, portOf } from "./layout.js";
 import type { Topology } from "./messages.js";
 import type { Selection } from "./selection.js";
 
@@ -40,6 +41,19 @@ function placeOf(name: string, text: string): number {
     if (!ENDS_IN_NAME.test(text.slice(0, at)) && !BEGINS_IN_NAME.test(text.slice(at + name.length))) return at;
   }
   return -1;
+}
+
+/** Mark the node in the name of a port, such as "parse.out". */
+export function portWords(port: string): Piece[] {
+  return [{ node: nodeOf(port) }, `.${portOf(port)}`];
+}
+
+/** Mark the nodes of a list. */
+export function listed(nodes: readonly string[], between = ", "): Piece[] {
+  return joined(
+    nodes.map((node) => ({ node })),
+    between,
+  );
 }
 
 export function joined(all: readonly Words[], between: string): Piece[] {

@@ -3,6 +3,7 @@
 import { type Column, Table } from "../shared/table.js";
 import type { Part } from "./dom.js";
 import type { Selection } from "./selection.js";
+import { linkCell } from "./signals/cells.js";
 import { speedText } from "./signals/speed.js";
 import { rateCell } from "./sparkline.js";
 import type { Store } from "./store.js";
@@ -30,7 +31,7 @@ export function portsPanel(store: Store, selection: Selection): Part {
     onSelect: (port) => selection.toggle({ kind: "port", name: ports[port].label }),
     selected: (port) => selection.is("node", nodeAt(port)) || selection.is("port", ports[port].label),
     columns: [
-      { title: "Node", value: nodeAt },
+      { title: "Node", value: nodeAt, cell: linkCell(store, selection, (port) => ({ node: nodeAt(port) })) },
       {
         title: "Port",
         width: 90,

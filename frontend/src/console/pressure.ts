@@ -1,16 +1,19 @@
 // The tab Backpressure: what is on each edge, how long others wait for its receiver, and the bottleneck.
 
 import { barCell, Table } from "../shared/table.js";
-import { h, type Part, setLongText } from "./dom.js";
+import { h, type Part, setAttribute } from "./dom.js";
 import { percent } from "./format.js";
-import { nodeOf } from "./layout.js";
+import { nodeOf, nodesOfEdge } from "./layout.js";
+import { linkWriter, naming, portWords } from "./names.js";
 import type { Selection } from "./selection.js";
+import { linkCell } from "./signals/cells.js";
 import type { Store } from "./store.js";
 import { band, OK_UP_TO } from "./tones.js";
 
 export function pressurePanel(store: Store, selection: Selection): Part {
   const { edges } = store.topology;
   const note = h("p", { class: "sw-sentence" });
+  const write = linkWriter(store, selection);
   const ends = (edge: number) => [edges[edge].source, edges[edge].target];
   const filled = (edge: number) => (store.last?.queued[edge] ?? 0) / store.capacity(edge);
   const blocked = (edge: number) => store.share("waited", edge);
@@ -24,33 +27,46 @@ export function pressurePanel(store: Store, selection: Selection): Part {
       selection.is("edge", ends(edge).join(" -> ")) ||
       ends(edge).some((port) => selection.is("port", port) || selection.is("node", nodeOf(port))),
     columns: [
-      { title: "From", value: (edge) => edges[edge].source },
-      { title: "To", value: (edge) => edges[edge].target },
+      {
+        title: "From",
+        least: 150,
+        value: (edge) => edges[edge].source,
+        cell: linkCell(store, selection, (edge) => portWords(edges[edge].source)),
+      },
+      {
+        title: "To",
+        least: 150,
+        value: (edge) => edges[edge].target,
+        cell: linkCell(store, selection, (edge) => portWords(edges[edge].target)),
+      },
       {
         title: "Waiting",
         hint: "items in the channel now",
         numeric: true,
-        width: 72,
+        width: 64,
         value: (edge) => store.last?.queued[edge],
       },
-      { title: "Capacity", numeric: true, width: 76, value: (edge) => store.capacity(edge) },
-      { title: "Filled", numeric: true, width: 100, value: filled, cell: barCell(filled) },
+      { title: "Capacity", numeric: true, width: 68, value: (edge) => store.capacity(edge) },
+      { title: "Filled", numeric: true, width: 64, value: filled, cell: barCell(filled) },
       {
         title: "Blocked",
         hint: "share of the last seconds in which the edge was full, or sources waited for its receiver",
         numeric: true,
-        width: 116,
+        width: 104,
         value: blocked,
         text: (edge) => `${percent(blocked(edge))} ${band(blocked(edge))}`,
         trouble: isSlow,
       },
       { title: "Peak", numeric: true, width: 68, value: (edge) => store.last?.peak[edge] },
-      { title: "Dropped", numeric: true, width: 76, value: dropped, trouble: (edge) => dropped(edge) !== null },
+      { title: "Dropped", numeric: true, width: 68, value: dropped, trouble: (edge) => dropped(edge) !== null },
     ],
   });
   const update = () => {
     table.update([...edges.keys()]);
-    setLongText(note, bottleneckIn(store));
+    const { slowest, slow_edge } = store.summary;
+    const said = bottleneckIn(store);
+    write(note, naming(said, [slowest, ...nodesOfEdge(slow_edge ?? "")]));
+    setAttribute(note, "title", said);
   };
   return { element: table.element, update };
 }

@@ -1,9 +1,11 @@
 // The tab Progress: the frontier of each node, how far it is behind, and which node and split hold it back.
 
 import { barCell, Table } from "../shared/table.js";
-import { h, type Part, setLongText, setText, setVisible } from "./dom.js";
+import { h, type Part, setAttribute, setVisible } from "./dom.js";
 import { capital, duration, eventTime } from "./format.js";
+import { linkWriter, naming, plain, type Words } from "./names.js";
 import type { Selection } from "./selection.js";
+import { linkCell } from "./signals/cells.js";
 import { ageAt } from "./signals/figures.js";
 import type { Store } from "./store.js";
 
@@ -15,6 +17,7 @@ export function progressPanel(store: Store, selection: Selection): Part {
   const lag = (node: number) => Math.max(0, (store.last?.newest ?? NaN) - frontier(node));
   const holds = (node: number) => isBehind(store) && store.summary.holder === nodes[node].name;
   const why = h("p", { class: "sw-split-note" });
+  const write = linkWriter(store, selection);
   let most = 0;
   const table = new Table<number>({
     label: "Progress",
@@ -22,7 +25,12 @@ export function progressPanel(store: Store, selection: Selection): Part {
     onSelect: (node) => selection.toggle(node),
     selected: (node) => selection.has(node),
     columns: [
-      { title: "Node", value: (node) => nodes[node].name },
+      {
+        title: "Node",
+        least: 150,
+        value: (node) => nodes[node].name,
+        cell: linkCell(store, selection, (node) => ({ node: nodes[node].name })),
+      },
       {
         title: "Frontier",
         hint: "event time up to which this node has seen everything",
@@ -51,7 +59,7 @@ export function progressPanel(store: Store, selection: Selection): Part {
         title: "Compared",
         hint: "with the node that is furthest behind",
         numeric: true,
-        width: 100,
+        width: 76,
         value: lag,
         cell: barCell((node) => lag(node) / most),
       },
@@ -60,7 +68,7 @@ export function progressPanel(store: Store, selection: Selection): Part {
         title: "Kept",
         hint: "items received and not yet finished: open windows, work in flight",
         numeric: true,
-        width: 90,
+        width: 70,
         value: (node) => store.last?.held[node] || null,
       },
     ],
@@ -69,8 +77,11 @@ export function progressPanel(store: Store, selection: Selection): Part {
     most = Math.max(0, ...rows.map(lag).filter(Number.isFinite));
     table.update(rows);
     const { standstill, split } = store.summary;
-    setLongText(note, standstill && !standstill.split ? `${standstill.sentence}.` : heldBy(store));
-    setText(why, split ? `${capital(split.sentence)}.` : "");
+    const said =
+      standstill && !standstill.split ? naming(`${standstill.sentence}.`, [standstill.source]) : heldBy(store);
+    write(note, said);
+    setAttribute(note, "title", plain(said));
+    write(why, split ? naming(`${capital(split.sentence)}.`, [split.source]) : "");
     setVisible(why, Boolean(split));
   };
   // Below the table, so that its rows stay where they are when the sentence changes.
@@ -81,12 +92,13 @@ function isBehind({ last, over }: Store): boolean {
   return !over && last !== null && last.newest > last.frontier;
 }
 
-function heldBy(store: Store): string {
+function heldBy(store: Store): Words {
   const { frontier = NaN, newest = NaN } = store.last ?? {};
   if (Number.isNaN(frontier))
     return Number.isNaN(newest) ? "These items have no event time." : "No sink has a frontier yet.";
   const complete = `Complete up to ${eventTime(frontier)}`;
   if (!isBehind(store)) return `${complete}.`;
   const { holder } = store.summary;
-  return `${complete}, ${duration(newest - frontier)} behind the newest item${holder ? `; ${holder} holds it back` : ""}.`;
+  const held = holder ? ["; ", { node: holder }, " holds it back"] : [];
+  return [`${complete}, ${duration(newest - frontier)} behind the newest item`, ...held, "."];
 }

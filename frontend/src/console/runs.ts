@@ -4,8 +4,10 @@ import "./runs.css";
 import { Table } from "../shared/table.js";
 import { button, h, type Part, setAttribute, setText, setVisible } from "./dom.js";
 import { counted, dated, duration, zone } from "./format.js";
-import type { ShownEnd } from "./messages.js";
+import type { EarlierRun, ShownEnd } from "./messages.js";
+import { linkWriter, naming } from "./names.js";
 import type { Selection } from "./selection.js";
+import { linkCell } from "./signals/cells.js";
 import type { Store } from "./store.js";
 
 export function isBad(end: ShownEnd): boolean {
@@ -16,8 +18,11 @@ function whenText({ at, has_ending }: ShownEnd): string {
   return `${has_ending ? "ended" : "was last heard of"} ${dated(at)} ${zone(at)}`;
 }
 
+/** By run: the time of the newest earlier end when the user closed the line about them. A later end opens it again. */
+const closedAt = new WeakMap<Store, number | undefined>();
+
 /** Which run is shown and when it ended, its traceback, and the way to the last earlier run that ended badly. */
-export function runsNotice(store: Store, _selection?: Selection): Part {
+export function runsNotice(store: Store, selection?: Selection): Part {
   const shown = h("p", { "data-note": "run" });
   const trace = h("pre", { tabindex: 0 });
   const traceback = h("details", {}, h("summary", {}, "Traceback"), trace);
@@ -25,27 +30,43 @@ export function runsNotice(store: Store, _selection?: Selection): Part {
   let offered = -1;
   const go = button("Show", "show-end", () => store.goToEnd(offered));
   const back = button("Back to the latest run", "latest-run", () => store.goTo(null));
-  const earlier = h("p", { class: "sw-before" }, before, go, back);
+  const write = linkWriter(store, selection);
+  const dismiss = () => {
+    closedAt.set(store, store.earlier.at(-1)?.at);
+    // Without a place for the focus, the next key would reach the notebook.
+    element.closest<HTMLElement>(".sw-console")?.focus({ preventScroll: true });
+    update();
+  };
+  const close = button("×", "close-earlier", dismiss, "sw-dismiss");
+  setAttribute(close, "aria-label", "Close");
+  setAttribute(close, "title", "Close; the tab Runs keeps it");
+  const earlier = h("p", { class: "sw-before" }, before, go, back, close);
   const element = h("div", { class: "sw-runs", hidden: true }, shown, traceback, earlier);
   const update = () => {
     const { run, end, earlierRun } = store;
     const shownEnd = earlierRun ?? store.recorded;
-    setVisible(element, shownEnd !== null || store.earlier.length > 0);
-    setText(shown, shownEnd ? runText(store, shownEnd) : "");
+    const hasNews = closedAt.get(store) !== store.earlier.at(-1)?.at && store.earlier.length > 0;
+    setVisible(element, shownEnd !== null || hasNews);
+    write(shown, shownEnd ? naming(runText(store, shownEnd), earlierRun?.added ?? []) : "");
     setVisible(shown, shownEnd !== null);
     setText(trace, end?.traceback ?? "");
     setVisible(traceback, Boolean(end?.traceback));
     const bad = store.earlier.findLastIndex((each, i) => i < run && isBad(each));
     offered = bad >= 0 ? bad : run - 1;
     const other = store.earlier[offered];
-    setText(before, other ? beforeText(store.earlier, offered, run) : "");
+    write(before, other ? naming(beforeText(store.earlier, offered, run), failedNodes(other)) : "");
     setAttribute(earlier, "data-tone", other?.tone);
     setVisible(before, Boolean(other));
     setVisible(go, Boolean(other));
     setVisible(back, earlierRun !== null);
-    setVisible(earlier, Boolean(other || earlierRun));
+    setVisible(close, earlierRun === null);
+    setVisible(earlier, hasNews || earlierRun !== null);
   };
   return { element, update };
+}
+
+function failedNodes({ events = [] }: Partial<EarlierRun>): (string | null)[] {
+  return events.filter(({ level }) => level === "error").map(({ node }) => node);
 }
 
 function runText(store: Store, end: ShownEnd): string {
@@ -66,7 +87,7 @@ function beforeText(ends: ShownEnd[], index: number, shown: number): string {
   return `${index === shown - 1 ? "The run before" : "An earlier run"} ${ends[index].outcome}.${more}`;
 }
 
-export function runsPanel(store: Store): Part {
+export function runsPanel(store: Store, selection?: Selection): Part {
   const note = h("p", { class: "sw-sentence" });
   const all = () => (store.recorded ? [...store.earlier, store.recorded] : store.earlier);
   const table = new Table<ShownEnd>({
@@ -86,7 +107,11 @@ export function runsPanel(store: Store): Part {
       },
       { title: "Ran", width: 96, numeric: true, value: ({ uptime }) => uptime, text: ({ uptime }) => duration(uptime) },
       { title: "How", width: 130, value: ({ word }) => word },
-      { title: "The run …", value: ({ outcome }) => outcome },
+      {
+        title: "The run …",
+        value: ({ outcome }) => outcome,
+        cell: linkCell(store, selection, (end) => naming(end.outcome, failedNodes(end))),
+      },
     ],
   });
   const update = () => {

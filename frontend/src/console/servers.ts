@@ -5,6 +5,7 @@ import { h, type Part } from "./dom.js";
 import { endOf } from "./findings.js";
 import { counted, duration } from "./format.js";
 import type { Selection } from "./selection.js";
+import { linkCell } from "./signals/cells.js";
 import type { Store } from "./store.js";
 
 export function awayCount({ summary }: Store): number {
@@ -50,7 +51,12 @@ export function serversPanel(store: Store, selection: Selection): Part {
     onSelect: (node) => selection.toggle(node),
     selected: (node) => selection.has(node),
     columns: [
-      { title: "Node", width: 100, value: (node) => nodes[node].name },
+      {
+        title: "Node",
+        width: 116,
+        value: (node) => nodes[node].name,
+        cell: linkCell(store, selection, (node) => ({ node: nodes[node].name })),
+      },
       { title: "Server", width: 180, value: (node) => end(node)?.server },
       {
         title: "State",

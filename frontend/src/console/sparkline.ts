@@ -1,7 +1,8 @@
 // A small line that shows a figure over two minutes, and marks each change of the configuration.
 
 import type { Cell } from "../shared/table.js";
-import { setAttribute, svg } from "./dom.js";
+import { setAttribute, setText, svg } from "./dom.js";
+import { sum } from "./frames.js";
 import type { Store } from "./store.js";
 import { lastOf, type Moment } from "./timeline.js";
 
@@ -9,6 +10,9 @@ import { lastOf, type Moment } from "./timeline.js";
 const LEAST = 20;
 const MOST = 120;
 const GAP = 2.5;
+/** More points than these would be a scribble, so they give way to means of `MEAN` seconds. */
+const MOST_POINTS = 30;
+const MEAN = 5;
 const WIDTH = 120;
 const HEIGHT = 22;
 
@@ -17,6 +21,7 @@ type Course = [uptime: number, value: number][];
 export function sparkline(store: Store, label: string) {
   const line = svg("path", { class: "sw-stroke" });
   const area = svg("path", { class: "sw-area" });
+  const tip = svg("title");
   const marks = svg("path", { class: "sw-spark-marks" });
   const element = svg(
     "svg",
@@ -27,6 +32,7 @@ export function sparkline(store: Store, label: string) {
       role: "img",
       "aria-label": `${label} over two minutes`,
     },
+    tip,
     area,
     line,
     marks,
@@ -49,7 +55,10 @@ export function sparkline(store: Store, label: string) {
         at: last.at + idle,
       });
     const times = moments.map(({ uptime }) => uptime);
-    const points = course(moments).filter(([, value]) => Number.isFinite(value));
+    const measured = course(moments).filter(([, value]) => Number.isFinite(value));
+    const isSmoothed = measured.length > MOST_POINTS;
+    const points = isSmoothed ? meansOf(measured) : measured;
+    setText(tip, isSmoothed ? `${label}, smoothed over ${MEAN} s` : "");
     const most = Math.max(1e-12, ...points.map(([, value]) => value));
     const corners = points.map(
       ([at, value]) => `${x(times, at)} ${(HEIGHT - 1.5 - (value / most) * (HEIGHT - 4)).toFixed(1)}`,
@@ -86,6 +95,20 @@ function courseOfRate(store: Store, ports: number[], moments: Moment[]): Course 
     const times = to - from > GAP ? [from, to] : [to]; // no frames were kept: show the average of that time
     return times.map((at): Course[number] => [at, rate || 0]);
   });
+}
+
+/** One point for each `MEAN` seconds of uptime, so that old points keep their height. */
+function meansOf(course: Course): Course {
+  const means: Course = [];
+  let values: number[] = [];
+  for (const [i, [at, value]] of course.entries()) {
+    values.push(value);
+    const next = course[i + 1]?.[0] ?? Infinity;
+    if (next > at && Math.floor(next / MEAN) === Math.floor(at / MEAN)) continue; // two points at one time are a step
+    means.push([at, sum(values) / values.length]);
+    values = [];
+  }
+  return means;
 }
 
 function x(times: number[], at: number): string {

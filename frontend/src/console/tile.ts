@@ -1,12 +1,16 @@
 // One figure of the strip: its name, its number with a unit, a note, and below them a picture or buttons.
 
-import { h, setAttribute, setLongText, setText } from "./dom.js";
+import { h, setAttribute, setText } from "./dom.js";
+import { plain, type Words, type Writer } from "./names.js";
 
-export function tile(name: string, ...foot: Element[]) {
-  const value = h("span", { class: "sw-big sw-short" });
+const asText: Writer = (element, words) => setText(element, plain(words));
+
+/** A tile that names nodes needs `write`, which makes them links. */
+export function tile(name: string, foot: Element[], write = asText) {
+  const value = h("span", { class: "sw-big" });
   const label = h("span", {}, name);
-  const unit = h("span", { class: "sw-unit sw-short" });
-  const note = h("div", { class: "sw-note sw-short" });
+  const unit = h("span", { class: "sw-unit" });
+  const note = h("div", { class: "sw-note" });
   const element = h(
     "div",
     { class: "sw-tile", "data-tile": name },
@@ -15,11 +19,11 @@ export function tile(name: string, ...foot: Element[]) {
     note,
     h("div", { class: "sw-tile-foot" }, ...foot),
   );
-  const set = (figure: string, unitOf: string, noted: string, whole = figure) => {
-    setText(value, figure);
+  const set = (figure: Words, unitOf: string, noted: Words, whole = plain(figure)) => {
+    write(value, figure);
     setAttribute(value, "title", whole);
-    setLongText(unit, unitOf);
-    setLongText(note, noted);
+    setText(unit, unitOf);
+    write(note, noted);
   };
-  return { element, label, set };
+  return { element, label, unit, set };
 }

@@ -5,7 +5,8 @@ import { button, h, type Part, setAttribute, setStyle, setText, setVisible } fro
 import { causeOf, endOf, findingsAt } from "./findings.js";
 import { about, bareTime, count, counted, elapsed, eventTime, inSpan, isDate, percent, shortCount } from "./format.js";
 import { sum } from "./frames.js";
-import { nodeOf } from "./layout.js";
+import { nodesOfEdge } from "./layout.js";
+import { linkWriter, listed, naming, type Words } from "./names.js";
 import type { Selection } from "./selection.js";
 import { ageTile, latencyTile, memoryTile } from "./signals/tiles.js";
 import { sparkline } from "./sparkline.js";
@@ -21,29 +22,45 @@ export function tiles(store: Store, selection: Selection): Part {
   const all = [
     throughputTile(store),
     latencyTile(store, selection),
-    ageTile(store),
+    ageTile(store, selection),
     frontierTile(store, selection),
     memoryTile(store),
     refusedTile(store, selection),
   ];
-  const below = [bottleneckTile(store), inputTile(store)];
-  const row = (name: string, parts: Part[]) => h("div", { class: name }, ...parts.map((each) => each.element));
-  const element = h("div", {}, row("sw-tiles", all), row("sw-tile-line", below));
+  const below = [bottleneckTile(store, selection), inputTile(store)];
+  const rows = [row("sw-tiles", all), row("sw-tile-line", below)];
+  const element = h("div", {}, ...rows.map((each) => each.element));
   const update = () => {
     setVisible(element, !store.summary.shards?.standby); // its zeros would be taken for those of the run
-    for (const each of [...all, ...below]) each.update();
+    for (const each of rows) each.update();
   };
-  return { element, update };
+  const close = () => {
+    for (const each of rows) each.close();
+  };
+  return { element, update, close };
 }
 
-function waiting(items: number): string {
-  return items === 1 ? "1 item waits" : `${count(items)} items wait`;
+/** Long texts wrap. A row keeps the greatest height that it had at its width, so that the page below does not jump. */
+function row(name: string, parts: Part[]): Required<Part> {
+  const element = h("div", { class: name }, ...parts.map((each) => each.element));
+  let size = { width: 0, height: 0 };
+  let drawnWidth = 0;
+  const observer = new ResizeObserver(([entry]) => {
+    size = entry.contentRect;
+  });
+  observer.observe(element);
+  const update = () => {
+    setStyle(element, "min-height", size.width === drawnWidth ? `${size.height}px` : "");
+    drawnWidth = size.width;
+    for (const each of parts) each.update();
+  };
+  return { element, update, close: () => observer.disconnect() };
 }
 
 export function throughputTile(store: Store): Part {
   const spark = sparkline(store, "items a second");
-  const lastItem = h("span", { class: "sw-short" });
-  const { element, label, set } = tile("Throughput", spark.element, lastItem);
+  const lastItem = h("span");
+  const { element, label, set } = tile("Throughput", [spark.element, lastItem]);
   const update = () => {
     const total = store.total(store.inflow);
     const mean = total && total / (store.last?.uptime ?? 0); // no time passes in some virtual runs
@@ -63,17 +80,22 @@ export function throughputTile(store: Store): Part {
   return { element, update };
 }
 
-export function bottleneckTile(store: Store, _selection?: Selection): Part {
-  const { element, set } = tile("Bottleneck");
+export function bottleneckTile(store: Store, selection?: Selection): Part {
+  const { element, set } = tile("Bottleneck", [], linkWriter(store, selection));
   const update = () => {
     const { slowest, slow_edge, slow_why, state } = store.summary;
     const index = store.topology.nodes.findIndex(({ name }) => name === slowest);
     setAttribute(element, "data-found", index >= 0 || Boolean(slow_edge));
     if (slowest && index >= 0) {
       const why = slow_why?.replaceAll(" -> ", " → ") ?? "";
-      set(slowest, workOf(store.node(index)), why, findingsAt(store.summary, slowest).join(" "));
+      set(
+        { node: slowest },
+        workOf(store.node(index)),
+        naming(why, nodesOfEdge(slow_edge ?? "")),
+        findingsAt(store.summary, slowest).join(" "),
+      );
     } else if (slow_edge) {
-      set(slow_edge.split(" -> ").map(nodeOf).join(" → "), "", slow_why ?? "", slow_why ?? "");
+      set(listed(nodesOfEdge(slow_edge), " → "), "", slow_why ?? "", slow_why ?? "");
     } else if (store.over) set("none", "", "the run has ended");
     else set("none", "", state === "paused" ? "the run is paused" : "all nodes keep up");
   };
@@ -85,7 +107,8 @@ export function frontierTile(store: Store, selection: Selection): Part {
     const { standstill } = store.summary;
     if (standstill) selection.select({ kind: "node", name: standstill.source });
   });
-  const { element, label, set } = tile("Frontier", why);
+  const { element, label, unit, set } = tile("Frontier", [why], linkWriter(store, selection));
+  label.after(unit); // the day has no room beside the time
   const update = () => {
     const { frontier = NaN, newest = NaN } = store.last ?? {};
     const { standstill } = store.summary;
@@ -96,7 +119,7 @@ export function frontierTile(store: Store, selection: Selection): Part {
     setAttribute(element, "data-found", Boolean(standstill));
     if (standstill) {
       const cause = endOf(store.summary, standstill.source)?.reachable === false ? "server away" : causeOf(standstill);
-      return set(time, day, `${standstill.source}: ${cause}`, standstill.sentence);
+      return set(time, day, [{ node: standstill.source }, `: ${cause}`], standstill.sentence);
     }
     if (Number.isNaN(frontier))
       return set("–", "", Number.isFinite(newest) ? "not yet at the sinks" : "items have no event time");
@@ -105,36 +128,37 @@ export function frontierTile(store: Store, selection: Selection): Part {
   return { element, update };
 }
 
-function lagText({ over, summary: { holder } }: Store, lag: number): string {
-  const held = !over && holder ? `\nheld by ${holder}` : "";
-  if (lag > 0) return `${elapsed(lag)} behind its input${held}`;
+function lagText({ over, summary: { holder } }: Store, lag: number): Words {
+  const held = !over && holder ? ["\nheld by ", { node: holder }] : [];
+  if (lag > 0) return [`${elapsed(lag)} behind its input`, ...held];
   return over ? "complete" : "level with its input";
 }
 
-/** What is known about the rest of an input that has no total. */
-function restText(store: Store, backlogs: number[]): string {
+/** What is known about the rest of an input that has no total. The tile Throughput says how much was read. */
+function restOf(store: Store, backlogs: number[]): [figure: string, unit: string, note: string] | null {
   const seconds = Math.max(0, ...Object.values(store.summary.behind ?? {}));
-  if (seconds) {
-    const items = backlogs.length ? ` · ${shortCount(sum(backlogs))} wait` : "";
-    return `${about(seconds)} behind${items}`;
-  }
-  if (backlogs.length) return `${waiting(sum(backlogs))} outside`;
-  if (store.summary.state === "failed") return "until it broke off";
-  return store.over ? "" : "total unknown";
+  const items = sum(backlogs);
+  if (seconds) return [about(seconds), "behind", backlogs.length ? `${shortCount(items)} wait` : ""];
+  if (backlogs.length) return [count(items), items === 1 ? "item waits outside" : "items wait outside", ""];
+  return null;
 }
 
 export function inputTile(store: Store): Part {
   const fill = h("span", { class: "sw-barfill" });
   const bar = h("span", { class: "sw-bar" }, fill);
-  const { element, set } = tile("Input", bar);
+  const { element, set } = tile("Input", [bar]);
   const sources = store.topology.nodes.flatMap((node, index) => (node.role === "source" ? [index] : []));
   const update = () => {
     const [done = 0, total = NaN, estimated = 0, seconds = NaN] = store.last?.progress ?? [];
     setVisible(bar, Number.isFinite(total));
     if (!Number.isFinite(total)) {
       const backlogs = sources.map((index) => store.last?.backlog[index] ?? NaN).filter(Number.isFinite);
-      return set(count(done), "done", restText(store, backlogs));
+      const rest = restOf(store, backlogs);
+      setVisible(element, rest !== null);
+      if (rest) set(...rest);
+      return;
     }
+    setVisible(element, true);
     const share = total ? done / total : 1;
     setStyle(fill, "width", `${(share * 100).toFixed(1)}%`);
     const left = Number.isFinite(seconds) ? `${about(seconds)} left` : "";
@@ -144,7 +168,7 @@ export function inputTile(store: Store): Part {
         ? `${(share * 100).toFixed(1)}\u202f%`
         : percent(Math.floor(share * 100 + 1e-9) / 100),
       left,
-      `${count(done)} of ${estimated ? "about " : ""}${count(total)}`,
+      `${count(done)} of ${estimated ? "about " : ""}${count(total)} done`,
     );
   };
   return { element, update };
@@ -160,7 +184,7 @@ export function refusedTile(store: Store, selection: Selection): Part {
   const lateOf = (node: number) => store.tooLate(node);
   const why = button("Why?", "why-refused", openMost(errorsOf));
   const lag = button("Late?", "why-late", openMost(lateOf));
-  const { element, set } = tile("Refused items", why, lag);
+  const { element, set } = tile("Refused items", [why, lag]);
   const update = () => {
     const partly = sum(store.topology.nodes.map((_, node) => store.partlyLate(node)));
     const errors = sum(store.last?.errors);

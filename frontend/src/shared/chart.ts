@@ -1,17 +1,21 @@
-// Line charts over the time of a run, drawn by uPlot. Lines differ by dash and shade, because colour means trouble.
+// Line charts over the time of a run, drawn by uPlot.
+// Over a long span a line is a moving mean, and what was measured stays faintly behind it.
 
 import "uplot/dist/uPlot.min.css";
 import "./chart.css";
 import uPlot from "uplot";
-import { button, h, type Part, setAttribute, setText, setVisible, svg } from "../console/dom.js";
-import { clock, dated, rate } from "../console/format.js";
+import { button, h, type Part, setAttribute, setText, setVisible } from "../console/dom.js";
+import { clock, dated, elapsed, rate } from "../console/format.js";
+import { plain, type Words, type Writer } from "../console/names.js";
 import type { Store } from "../console/store.js";
 import type { Mark, Moment } from "../console/timeline.js";
+import { COLOURS, coloursOf, smoothed, windowFor } from "./lines.js";
 
-const DASHES = [[], [6, 3], [2, 3], [10, 3, 2, 3]];
-export const MOST_LINES = 2 * DASHES.length;
+export const MOST_LINES = COLOURS.length;
 const LEAST_SECONDS = 20;
 const NEAR = 8; // pixels
+const NEAR_LINE = 20; // pixels
+const STROKE = 1.75; // pixels
 const ABOVE = 16; // pixels above the lines, for the texts of marks
 const DAYS = Array.from({ length: 15 }, (_, power) => [1, 2, 5].map((days) => days * 10 ** power * 86_400)).flat();
 const FRACTIONS = [6, 5, 4, 3, 2, 1].flatMap((power) => [1, 2, 5].map((step) => step / 10 ** power));
@@ -21,11 +25,13 @@ const SECONDS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_60
 export interface ChartOptions {
   label: string;
   /** The names of the lines. */
-  names: string[];
+  names: Words[];
+  /** Makes links of the nodes in `names`. */
+  write?: Writer;
   /** The moments, and for each line its values at them. */
   data(): { moments: Moment[]; lines: number[][] };
   format(value: number): string;
-  /** False if the axis need not begin at 0. */
+  /** False if the axis need not begin at 0. Such lines are never smoothed. */
   fromZero?: boolean;
   height?: number;
   axisWidth?: number;
@@ -36,8 +42,9 @@ export interface ChartOptions {
 /** A chart of items a second. A line is the index of a port, or a name for several ports together. */
 export function rateChart(
   store: Store,
-  ports: (number | { name: string; ports: number[] })[],
+  ports: (number | { name: Words; ports: number[] })[],
   height = 130,
+  write?: Writer,
 ): Required<Part> {
   const lines = ports.map((port) =>
     typeof port === "number" ? { name: store.ports[port].label, ports: [port] } : port,
@@ -50,6 +57,7 @@ export function rateChart(
     label: "Items a second",
     names: lines.map(({ name }) => name),
     data,
+    write,
     format: rate,
     height,
   });
@@ -70,12 +78,25 @@ export function figureChart(
   return new Chart(store, { names: Object.keys(lines), data, axisWidth: 68, ...options });
 }
 
+const knownColours = new WeakMap<Store, Map<string, string>>();
+
+/** The colours of a run's lines, by name. Neighbours in the graph begin with different ones. */
+function coloursIn(store: Store): Map<string, string> {
+  const known =
+    knownColours.get(store) ?? new Map(store.topology.nodes.map(({ name }, i) => [name, COLOURS[i % MOST_LINES]]));
+  knownColours.set(store, known);
+  return known;
+}
+
 /** Dragging zooms in, and the chart then stays there until Follow is pressed. */
 export class Chart implements Part {
   readonly element: HTMLElement;
   private readonly box = h("div", { class: "sw-plot", role: "img" });
   private readonly time = h("span");
   private readonly follow = button("Follow", "follow", () => this.zoomTo(null));
+  private readonly smoothing = h("span", { class: "sw-smoothing" });
+  private readonly colours: string[];
+  private readonly keys: HTMLElement[];
   private readonly values: HTMLElement[];
   private readonly observer = new ResizeObserver(([entry]) => {
     this.width = Math.floor(entry.contentRect.width);
@@ -84,6 +105,9 @@ export class Chart implements Part {
   private plot?: uPlot;
   private zoom: [number, number] | null = null;
   private marks: Mark[] = [];
+  /** The line that stands out, because the pointer is on it or on its key. */
+  private lit: number | null = null;
+  private isSmoothed = false;
   private width = 0;
   private ink = "";
   private drawn = "";
@@ -93,16 +117,10 @@ export class Chart implements Part {
     private readonly options: ChartOptions,
   ) {
     this.values = options.names.map(() => h("b"));
-    const keys = options.names.map((name, i) => {
-      const line = svg("path", { d: "M0 4h22", "stroke-dasharray": dashOf(i).join(" ") || null, opacity: shadeOf(i) });
-      return h(
-        "span",
-        { class: "sw-key" },
-        svg("svg", { width: 22, height: 8, "aria-hidden": "true" }, line),
-        h("span", { class: "sw-short", title: name }, name),
-        this.values[i],
-      );
-    });
+    this.colours = coloursOf(options.names.map(plain), coloursIn(store));
+    this.keys = options.names.map((name, line) => this.keyOf(name, line));
+    this.box.addEventListener("mousemove", () => this.light(this.nearestLine()));
+    this.box.addEventListener("mouseleave", () => this.light(null));
     this.box.style.height = `${options.height ?? 130}px`;
     this.box.addEventListener("dblclick", () => this.zoomTo(null));
     setAttribute(this.box, "aria-label", options.label);
@@ -111,7 +129,7 @@ export class Chart implements Part {
       "div",
       { class: "sw-chart" },
       this.box,
-      h("div", { class: "sw-keys" }, ...keys, this.time),
+      h("div", { class: "sw-keys" }, ...this.keys, this.time, this.smoothing),
       this.follow,
     );
     this.observer.observe(this.box);
@@ -128,7 +146,8 @@ export class Chart implements Part {
     this.marks = this.store.marks(moments);
     this.plot ??= new uPlot(this.settings(), undefined, this.box);
     if (this.plot.width !== this.width) this.plot.setSize({ width: this.width, height: this.plot.height });
-    this.plot.setData([times, ...lines.map((line) => line.map((value) => (Number.isFinite(value) ? value : null)))]);
+    const all = [...lines, ...this.meansOf(moments, lines)];
+    this.plot.setData([times, ...all.map((line) => line.map((value) => (Number.isFinite(value) ? value : null)))]);
     const span = times.length ? `from ${clock(times[0])} to ${clock(times[times.length - 1])}` : "without points";
     const marked = this.marks.map((mark) => `at ${clock(mark.clock)} ${mark.text}`);
     setAttribute(this.box, "aria-label", [`${this.options.label} ${span}`, ...marked].join("; "));
@@ -142,6 +161,72 @@ export class Chart implements Part {
     this.plot?.destroy();
     this.width = 0;
   };
+
+  private keyOf(name: Words, line: number): HTMLElement {
+    const label = h("span", { class: "sw-short", title: plain(name) });
+    if (this.options.write) this.options.write(label, name);
+    else setText(label, plain(name));
+    const on = () => this.light(line);
+    const off = () => this.light(null);
+    const listeners = { onpointerenter: on, onfocusin: on, onpointerleave: off, onfocusout: off };
+    const swatch = h("i", { style: `background: ${this.colours[line]}` });
+    return h("span", { class: "sw-key", ...listeners }, swatch, label, this.values[line]);
+  }
+
+  /** Return the lines as they are drawn, and say below the chart if they are smoothed. */
+  private meansOf(moments: Moment[], lines: number[][]): number[][] {
+    const [from, to] = this.zoom ?? [-Infinity, Infinity];
+    const seen = moments.filter(({ clock }) => clock >= from && clock <= to);
+    const span = seen.length ? seen[seen.length - 1].at - seen[0].at : 0; // without the time between runs
+    const seconds = this.options.fromZero === false ? 0 : windowFor(span, SECONDS);
+    this.isSmoothed = seconds > 0;
+    setText(this.smoothing, seconds ? `smoothed over ${elapsed(seconds)}` : "");
+    setAttribute(this.smoothing, "title", "A moving mean. The faint lines and the figures are as measured.");
+    const times = moments.map(({ clock }) => clock);
+    return seconds ? lines.map((line) => smoothed(times, line, seconds)) : lines;
+  }
+
+  private nearestLine(): number | null {
+    const { plot } = this;
+    const { idx = null, top = -1 } = plot?.cursor ?? {};
+    if (!plot || idx === null) return null;
+    const distances = plot.data.slice(-this.keys.length).map((line) => {
+      const value = line[idx] ?? null;
+      return value === null ? Infinity : Math.abs(plot.valToPos(value, "y") - top);
+    });
+    const least = Math.min(...distances);
+    return least < NEAR_LINE ? distances.lastIndexOf(least) : null;
+  }
+
+  private light(line: number | null): void {
+    if (line === this.lit || !this.plot) return;
+    this.lit = line;
+    for (const [i, series] of this.plot.series.slice(-this.keys.length).entries()) {
+      series.width = i === line ? 1.5 * STROKE : STROKE;
+      setAttribute(this.keys[i], "data-lit", i === line);
+    }
+    this.plot.redraw(false);
+  }
+
+  /** The measured lines, and then the means, which are drawn over them. */
+  private series(): uPlot.Series[] {
+    const { colours } = this;
+    const paint = (line: number, share: number) => {
+      const isDimmed = this.lit !== null && this.lit !== line;
+      return faded(colours[line], isDimmed ? share / 5 : share);
+    };
+    const isFilled = colours.length === 1 && this.options.fromZero !== false;
+    const points = { show: false };
+    return [
+      ...colours.map((_, i) => ({ points, width: 1, stroke: () => paint(i, this.isSmoothed ? 0.25 : 0) })),
+      ...colours.map((colour, i) => ({
+        points,
+        width: STROKE,
+        stroke: () => paint(i, 1),
+        fill: isFilled ? faded(colour, 0.08) : undefined,
+      })),
+    ];
+  }
 
   private zoomTo(zoom: [number, number] | null): void {
     this.zoom = zoom;
@@ -198,8 +283,8 @@ export class Chart implements Part {
   }
 
   private settings(): uPlot.Options {
-    const { names, format, height = 130, axisWidth = 52, fromZero = true, timed } = this.options;
-    const shade = (share: number) => () => `color-mix(in srgb, ${this.ink} ${share * 100}%, transparent)`;
+    const { format, height = 130, axisWidth = 52, fromZero = true, timed } = this.options;
+    const shade = (share: number) => () => faded(this.ink, share);
     const axis = {
       stroke: shade(0.76),
       font: "11px system-ui, sans-serif",
@@ -224,6 +309,7 @@ export class Chart implements Part {
     return {
       width: this.width,
       height,
+      pxAlign: false,
       padding: [ABOVE, 26, 0, 0],
       legend: { show: false },
       cursor: { y: false, points: { show: false }, drag: { setScale: false } },
@@ -236,6 +322,7 @@ export class Chart implements Part {
       axes: [
         {
           ...axis,
+          grid: { show: false },
           size: 22,
           space: 80,
           incrs: SECONDS,
@@ -249,16 +336,7 @@ export class Chart implements Part {
           values: (_, ticks) => ticks.map(format),
         },
       ],
-      series: [
-        {},
-        ...names.map((_, i) => ({
-          stroke: shade(shadeOf(i)),
-          fill: fromZero && !i ? shade(0.05) : undefined,
-          width: 1.5,
-          dash: dashOf(i).map((length) => length * devicePixelRatio),
-          points: { show: false },
-        })),
-      ],
+      series: [{}, ...this.series()],
     };
   }
 }
@@ -276,10 +354,6 @@ function fitted(ctx: CanvasRenderingContext2D, text: string, width: number): str
   return kept.length < 6 ? "" : `${kept}…`;
 }
 
-function dashOf(line: number): number[] {
-  return DASHES[line % DASHES.length];
-}
-
-function shadeOf(line: number): number {
-  return line < DASHES.length ? 0.9 : 0.5;
+function faded(colour: string, share: number): string {
+  return `color-mix(in srgb, ${colour} ${share * 100}%, transparent)`;
 }

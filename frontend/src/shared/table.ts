@@ -29,6 +29,8 @@ export interface Column<Row> {
   hint?: string;
   /** In pixels. Columns without one share the rest. */
   width?: number;
+  /** Of a column without a width: the pixels that it needs. */
+  least?: number;
 }
 
 export interface Order {
@@ -50,6 +52,8 @@ export interface TableOptions<Row> {
   order?: Order;
   /** Called for a click on a row, and for Enter on the row that the arrow keys have reached. */
   onSelect?(row: Row): void;
+  /** True lets the arrow keys reach the rows and their links even without `onSelect`. */
+  hasLinks?: boolean;
   selected?(row: Row): boolean;
   trouble?(row: Row): boolean;
 }
@@ -139,7 +143,7 @@ export class Table<Row> {
         h("button", { type: "button", class: "sw-short", title: hint ?? title, onclick: () => this.sortBy(i) }, title),
       ),
     );
-    const width = columns.reduce((all, column) => all + (column.width ?? TEXT_WIDTH), 0);
+    const width = columns.reduce((all, column) => all + (column.width ?? column.least ?? TEXT_WIDTH), 0);
     this.table = h(
       "table",
       { "aria-label": label, style: `min-width: ${width}px` },
@@ -204,7 +208,8 @@ export class Table<Row> {
     setStyle(this.sheet, "padding", `${this.first * ROW}px 0 ${(shown.length - this.first - length) * ROW}px`);
     for (const [i, { element, update }] of lines.entries()) {
       setAttribute(element, "aria-rowindex", this.first + i + 2);
-      if (this.options.onSelect) setAttribute(element, "tabindex", this.first + i === top ? 0 : -1);
+      if (this.options.onSelect || this.options.hasLinks)
+        setAttribute(element, "tabindex", this.first + i === top ? 0 : -1);
       update(shown[this.first + i]);
     }
   }
@@ -236,13 +241,16 @@ export class Table<Row> {
   }
 
   private onKey(event: KeyboardEvent): void {
-    const place = this.lines.findIndex(({ element }) => element === event.target);
+    const place = this.lines.findIndex(({ element }) => stopsIn(element).includes(event.target as HTMLElement));
     if (place < 0) return;
     const page = this.visibleRows;
     const move = { ArrowUp: -1, ArrowDown: 1, PageUp: -page, PageDown: page, Home: -Infinity, End: Infinity }[
       event.key
     ];
+    const sideways = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
+    const beside = sideways && besideFocus(this.lines[place].element, sideways);
     if (move) this.focus(Math.max(0, Math.min(this.shown.length - 1, this.first + place + move)));
+    else if (beside) beside.focus();
     else if (event.key === "Enter" || event.key === " ") this.lines[place].element.click();
     else return;
     event.preventDefault();
@@ -253,4 +261,14 @@ export class Table<Row> {
     this.onScroll();
     this.lines[index - this.first].element.focus();
   }
+}
+
+/** A row and its links, in the order in which the arrow keys reach them. */
+function stopsIn(row: HTMLElement): HTMLElement[] {
+  return [row, ...row.querySelectorAll<HTMLElement>("[role=link]")];
+}
+
+function besideFocus(row: HTMLElement, step: number): HTMLElement | undefined {
+  const stops = stopsIn(row);
+  return stops[stops.indexOf(document.activeElement as HTMLElement) + step];
 }

@@ -5,6 +5,7 @@ import "./advice.css";
 import { h, type Part, setAttribute, setText, setVisible } from "../dom.js";
 import type { Link } from "../link.js";
 import type { AdviceRow } from "../messages.js";
+import { linkWriter } from "../names.js";
 import type { Selection } from "../selection.js";
 import { type RowView, rowView } from "./rows.js";
 
@@ -13,8 +14,9 @@ const AIMING = 1200;
 const AIMING_AT_BUTTON = 10_000;
 
 /** `applies` chooses the rows. Only the list with all of them announces offers to screen readers. */
-export function adviceList(link: Link, applies?: (row: AdviceRow) => boolean, _selection?: Selection): Required<Part> {
+export function adviceList(link: Link, applies?: (row: AdviceRow) => boolean, selection?: Selection): Required<Part> {
   const { store } = link;
+  const write = linkWriter(store, selection);
   const views = new Map<number, RowView>();
   const rows = h("div", { class: "sw-advice-rows" });
   const past = h("p", { class: "sw-advice-past sw-soft", hidden: true }, "Advice is hidden in the past.");
@@ -47,7 +49,7 @@ export function adviceList(link: Link, applies?: (row: AdviceRow) => boolean, _s
     views.delete(view.row.row);
   };
   const add = (row: AdviceRow) => {
-    const view = rowView(link, row, update);
+    const view = rowView(link, row, write, update);
     views.set(row.row, view);
     rows.append(view.element);
     view.show(row, false);

@@ -5,6 +5,7 @@ import { button, h, setAttribute, setText, setVisible } from "../dom.js";
 import { capital } from "../format.js";
 import type { Link } from "../link.js";
 import type { AdviceRow } from "../messages.js";
+import { listed, naming, type Writer } from "../names.js";
 import { icon } from "../tones.js";
 
 /** What an offer is for, by its cause. The strip has the diagnosis already. */
@@ -17,7 +18,7 @@ const TONES: Record<string, string> = { helped: "ok", failed: "warning", "taken-
 
 export type RowView = ReturnType<typeof rowView>;
 
-export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
+export function rowView(link: Link, first: AdviceRow, write: Writer, redraw: () => void) {
   let row = first;
   let isAsking = false;
   let refusal = "";
@@ -45,6 +46,7 @@ export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
   const undo = action("Undo", "undo-advice", "advice-undo");
   const dismiss = action("×", "dismiss-advice", "advice-dismiss");
   apply.classList.add("sw-primary");
+  dismiss.classList.add("sw-dismiss");
   setAttribute(dismiss, "aria-label", "Dismiss");
   setAttribute(dismiss, "title", "Dismiss");
 
@@ -89,7 +91,7 @@ export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
     setAttribute(element, "data-stage", row.stage);
     setAttribute(element, "aria-label", `Advice for ${names}`);
     setText(aim, isOffer ? (AIMS[row.cause] ?? "For") : "");
-    setText(nodes, names);
+    write(nodes, listed(Object.keys(row.tuning)));
     setText(change, row.change ?? "");
     setText(apply, row.label ?? "");
     setAttribute(apply, "title", row.why);
@@ -98,7 +100,7 @@ export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
     setText(verdict, capital(row.verdict ?? ""));
     setText(figure, row.figure?.replaceAll(" %", "\u00a0%") ?? "");
     const effect = row.sentence?.replaceAll(" %", "\u00a0%") ?? "";
-    setText(sentence, row.warning ? `Warning: ${row.warning}` : effect);
+    write(sentence, naming(row.warning ? `Warning: ${row.warning}` : effect, [row.node]));
     setVisible(sentence, isInForce || row.stage === "taken-back" || Boolean(row.warning));
     sign.setTone(TONES[row.stage] ?? "ok");
     code.show(row.code ?? "");

@@ -1,6 +1,7 @@
 // The fields of the form, by section. Their elements stay when values change, and so do focus and caret.
 
 import { h, setAttribute, setText, setVisible } from "../dom.js";
+import type { Writer } from "../names.js";
 import { controlOf, isUnsetByEmptying } from "./controls.js";
 import { type Draft, isTuned, limitsText, type Setting, shown, type Value } from "./form.js";
 
@@ -9,10 +10,17 @@ const HOW: Record<string, string> = { texts: "one item per line", numbers: "one 
 /** What to say next to the name of each section or node. */
 type Sections = Record<string, string>;
 
-export function fieldList(draft: Draft, changed: () => void) {
+/** With `write`, the groups are nodes, and their names are links. */
+export function fieldList(draft: Draft, changed: () => void, write?: Writer) {
   const element = h("div", { class: "sw-set-fields" });
   let rows = new Map<string, ReturnType<typeof fieldRow>>();
 
+  const titleOf = (group: string) => {
+    if (!write) return group;
+    const title = h("span");
+    write(title, { node: group });
+    return title;
+  };
   const arrange = (settings: Setting[], keys: string[], sections?: Sections) => {
     const focused = element.querySelector<HTMLElement>(":focus");
     const groups = new Map<string, HTMLElement>([["", h("div")]]);
@@ -23,7 +31,7 @@ export function fieldList(draft: Draft, changed: () => void) {
       const row = before.get(keys[i]) ?? fieldRow(setting, label, draft, changed);
       const name = sections ? sectionOf(setting) : "";
       const about = h("span", { class: "sw-set-hint" }, sections && Object.hasOwn(sections, name) && sections[name]);
-      if (!groups.has(name)) groups.set(name, h("fieldset", {}, h("legend", {}, name, " ", about)));
+      if (!groups.has(name)) groups.set(name, h("fieldset", {}, h("legend", {}, titleOf(name), " ", about)));
       groups.get(name)?.append(row.element);
       rows.set(keys[i], row);
     });

@@ -3,6 +3,7 @@
 import "./settings.css";
 import { h, type Part, setText, setVisible } from "../dom.js";
 import type { Link } from "../link.js";
+import { linkWriter } from "../names.js";
 import type { Selection } from "../selection.js";
 import type { Store } from "../store.js";
 import { fieldList } from "./fields.js";
@@ -13,11 +14,11 @@ import { tuningList } from "./tuning.js";
 const NOTHING =
   'Nothing in this graph can change while it runs. For a value that can, write sw.setting("least", 0) in an expression, or pass a Config to start().';
 
-export function settingsPanel(link: Link, store: Store, _selection?: Selection): Part {
+export function settingsPanel(link: Link, store: Store, selection?: Selection): Part {
   const run = following(link, store, show);
   const { editor, draw } = run;
   const fields = fieldList(editor.draft, draw);
-  const tuning = tuningList(store.topology.nodes, editor.draft, draw);
+  const tuning = tuningList(store.topology.nodes, editor.draft, draw, linkWriter(store, selection));
   const side = review(editor, draw);
   const note = h("p", { class: "sw-soft" });
   const known = h("div");

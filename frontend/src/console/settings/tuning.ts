@@ -3,15 +3,16 @@
 import { h, setText, setVisible } from "../dom.js";
 import { counted } from "../format.js";
 import type { GraphNode } from "../messages.js";
+import type { Writer } from "../names.js";
 import { fieldList } from "./fields.js";
 import { type Draft, isTuned, type Setting } from "./form.js";
 
 const FEW = 4; // so many nodes need no search
 const MOST = 20;
 
-export function tuningList(nodes: GraphNode[], draft: Draft, changed: () => void) {
+export function tuningList(nodes: GraphNode[], draft: Draft, changed: () => void, write: Writer) {
   const kinds = Object.fromEntries(nodes.map(({ name, kind }) => [name, kind]));
-  const fields = fieldList(draft, changed);
+  const fields = fieldList(draft, changed, write);
   const search = h("input", { type: "search", class: "sw-input", placeholder: "Find a node or argument" });
   search.setAttribute("aria-label", search.placeholder);
   search.addEventListener("input", changed);

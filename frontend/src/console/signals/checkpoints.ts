@@ -4,9 +4,10 @@ import { barCell, type Column, Table } from "../../shared/table.js";
 import { h, type Part, setLongText } from "../dom.js";
 import { about, bytes, elapsed } from "../format.js";
 import type { Checkpoint } from "../messages.js";
+import { plain, type Words } from "../names.js";
 import type { Selection } from "../selection.js";
 import type { Store } from "../store.js";
-import { pictured } from "./cells.js";
+import { linkCell, pictured } from "./cells.js";
 
 const hasFailed = ({ result }: Checkpoint) => result === "failed";
 
@@ -22,7 +23,7 @@ export function failedCheckpoints(store: Store): number {
   return committed < 0 ? all.length : committed;
 }
 
-export function checkpointsPanel(store: Store, _selection?: Selection): Part {
+export function checkpointsPanel(store: Store, selection?: Selection): Part {
   const note = h("p", { class: "sw-sentence" });
   let rows: Checkpoint[] = [];
   const compared = (title: string, value: (row: Checkpoint) => number, format: (n: number) => string) => {
@@ -41,6 +42,7 @@ export function checkpointsPanel(store: Store, _selection?: Selection): Part {
     note,
     empty: "No checkpoint is known up to this moment.",
     trouble: hasFailed,
+    hasLinks: true,
     columns: [
       { title: "Time", width: 150, value: ({ at }) => at, text: ({ at }) => store.timeText(at) },
       ...(store.live.shards ? [shard] : []),
@@ -50,7 +52,8 @@ export function checkpointsPanel(store: Store, _selection?: Selection): Part {
       compared("Size", (row) => row.size_bytes ?? NaN, bytes),
       {
         title: "Largest node",
-        value: (row) => row.largest_node && `${row.largest_node} · ${bytes(row.largest_bytes ?? NaN)}`,
+        value: (row) => row.largest_node && plain(largestOf(row)),
+        cell: linkCell(store, selection, largestOf),
       },
     ],
   });
@@ -60,6 +63,10 @@ export function checkpointsPanel(store: Store, _selection?: Selection): Part {
     setLongText(note, noteOn(store, rows));
   };
   return { element: table.element, update };
+}
+
+function largestOf({ largest_node: node, largest_bytes }: Checkpoint): Words {
+  return node ? [{ node }, ` · ${bytes(largest_bytes ?? NaN)}`] : "–";
 }
 
 function noteOn(store: Store, rows: Checkpoint[]): string {

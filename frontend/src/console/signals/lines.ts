@@ -4,8 +4,10 @@ import "./signals.css";
 import { button, h, type Part, setStyle, setText } from "../dom.js";
 import { findingText } from "../findings.js";
 import type { Finding } from "../messages.js";
+import { linkWriter, naming, type Writer } from "../names.js";
 import type { Selection } from "../selection.js";
 import type { Store } from "../store.js";
+import { icon } from "../tones.js";
 
 /** The tab is in the drawer of `node`, or without one below the graph. */
 function evidenceOf({ cause, limit, node }: Finding): { label: string; tab: string; node?: string } {
@@ -19,6 +21,7 @@ function evidenceOf({ cause, limit, node }: Finding): { label: string; tab: stri
 
 export function findingLines(store: Store, selection: Selection, showTab: (name: string) => void): Part {
   const element = h("div", { class: "sw-findings", role: "group", "aria-label": "Findings" });
+  const write = linkWriter(store, selection);
   const lines: ReturnType<typeof lineOf>[] = [];
   const follow = (finding: Finding) => {
     const { tab, node } = evidenceOf(finding);
@@ -31,7 +34,7 @@ export function findingLines(store: Store, selection: Selection, showTab: (name:
     const isDragging = store.moment !== null && root?.querySelector(".sw-when input:active");
     setStyle(element, "height", isDragging ? `${element.offsetHeight}px` : ""); // or the slider would move
     const { findings = [] } = store.summary;
-    while (lines.length < findings.length) lines.push(lineOf(element, follow));
+    while (lines.length < findings.length) lines.push(lineOf(element, write, follow));
     for (const line of lines.splice(findings.length)) {
       // Without a place for the focus, the next key would reach the notebook.
       if (line.element.matches(":focus-within")) root?.focus({ preventScroll: true });
@@ -42,18 +45,14 @@ export function findingLines(store: Store, selection: Selection, showTab: (name:
   return { element, update };
 }
 
-function lineOf(list: Element, follow: (finding: Finding) => void) {
+function lineOf(list: Element, write: Writer, follow: (finding: Finding) => void) {
   let shown: Finding;
-  const name = h("strong");
-  const rest = h("span");
+  const said = h("p");
   const go = button("", "show-finding", () => follow(shown));
-  const element = list.appendChild(h("div", { class: "sw-finding" }, h("p", {}, name, rest), go));
+  const element = list.appendChild(h("div", { class: "sw-finding" }, icon("warning"), said, go));
   const show = (finding: Finding) => {
     shown = finding;
-    const text = findingText(finding);
-    const subject = finding.node && text.startsWith(finding.node) ? finding.node : "";
-    setText(name, subject);
-    setText(rest, `${text.slice(subject.length)}.`);
+    write(said, naming(`${findingText(finding)}.`, [finding.node]));
     setText(go, evidenceOf(finding).label);
   };
   return { element, show };

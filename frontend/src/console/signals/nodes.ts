@@ -1,12 +1,12 @@
 // The tab Nodes: how much each node gets and passes on, how long it works, and how much it remembers.
 
 import { barCell, type Cell, Table } from "../../shared/table.js";
-import { h, type Part, setAttribute, setLongText, setText } from "../dom.js";
+import { h, type Part, setAttribute, setText } from "../dom.js";
 import { apart, bytes, elapsed, percent, rate, shortCount } from "../format.js";
 import type { Selection } from "../selection.js";
 import { rateCell, sparkline } from "../sparkline.js";
 import type { Store } from "../store.js";
-import { pictured } from "./cells.js";
+import { linkCell, pictured } from "./cells.js";
 import { signal, stateText } from "./figures.js";
 import { speedText } from "./speed.js";
 
@@ -23,6 +23,7 @@ export function nodesPanel(store: Store, selection: Selection): Part {
     (...causes: string[]) =>
     (node: number) =>
       (store.summary.findings ?? []).some((each) => each.node === nodes[node].name && causes.includes(each.cause));
+  const makeName = linkCell<number>(store, selection, (node) => ({ node: nodes[node].name }));
   const table = new Table<number>({
     label: "Nodes",
     onSelect: (node) => selection.toggle(node),
@@ -30,15 +31,16 @@ export function nodesPanel(store: Store, selection: Selection): Part {
     columns: [
       {
         title: "Node",
+        least: 146,
         value: (node) => nodes[node].name,
         text: (node) => `${nodes[node].name} ${nodes[node].kind}`,
-        cell: () => nameCell(store),
+        cell: () => nameCell(store, makeName()),
       },
       {
         title: "In",
         hint: "the rate at which it gets items, or a source reads them; after the end, their number",
         numeric: true,
-        width: 78,
+        width: 70,
         value: (node) => (store.over ? store.total(inputs[node]) : store.speed(inputs[node]).rate),
         text: (node) => (store.over ? shortCount(store.total(inputs[node])) : speedText(store.speed(inputs[node]))),
       },
@@ -53,7 +55,7 @@ export function nodesPanel(store: Store, selection: Selection): Part {
         title: "Passed on",
         hint: "the share that a filter has lately passed or a join matched; of other steps, items out for each item in",
         numeric: true,
-        width: 80,
+        width: 72,
         value: passed,
         text: (node) => shareText(passed(node)),
         trouble: found("no matches", "collapsed yield"),
@@ -71,7 +73,7 @@ export function nodesPanel(store: Store, selection: Selection): Part {
         title: "Call, p50 / p99",
         hint: "how long its work on an item took in the last minute: the median and the 99th percentile",
         numeric: true,
-        width: 114,
+        width: 108,
         value: (node) => signal(store, "callP99", node),
         text: (node) => callText(store, node),
       },
@@ -79,7 +81,7 @@ export function nodesPanel(store: Store, selection: Selection): Part {
         title: "State",
         hint: "what it remembers, the estimated size, and its last two minutes; ↗ means steady growth",
         numeric: true,
-        width: 200,
+        width: 196,
         value: (node) => signal(store, "bytes", node),
         cell: () => stateCell(store),
         trouble: found("growing state", "near limit"),
@@ -103,14 +105,13 @@ function callText(store: Store, node: number): string {
   return `${unit === apart(p99)[1] ? figure : median} / ${p99}`;
 }
 
-function nameCell({ topology: { nodes } }: Store): Cell<number> {
-  const name = h("span");
+function nameCell({ topology: { nodes } }: Store, name: Cell<number>): Cell<number> {
   const kind = h("span", { class: "sw-node-kind" });
   const update = (node: number) => {
-    setLongText(name, nodes[node].name);
+    name.update(node);
     setText(kind, nodes[node].kind);
   };
-  return { element: h("span", {}, name, " ", kind), update };
+  return { element: h("span", {}, name.element, " ", kind), update };
 }
 
 function stateCell(store: Store): Cell<number> {

@@ -2,6 +2,7 @@
 
 import { button, h, type Part, setAttribute, setVisible } from "../dom.js";
 import { about, apart, bytes, duration, elapsed, isDate } from "../format.js";
+import { linkWriter } from "../names.js";
 import type { Selection } from "../selection.js";
 import { sparkline } from "../sparkline.js";
 import type { Store } from "../store.js";
@@ -17,10 +18,10 @@ export function latencyTile(store: Store, selection: Selection): Part {
     const { name } = store.topology.nodes[largest(store.last?.signals.sinkP99)];
     selection.select({ kind: "node", name, tab: "Latency" });
   });
-  const { element, label, set } = tile("Latency, p99", spark.element);
+  const { element, label, set } = tile("Latency, p99", [spark.element]);
   label.after(why);
   if (store.topology.host === "cluster")
-    element.append(h("div", { class: "sw-unit sw-short", title: HOST_CLOCKS }, "by the hosts' clocks"));
+    spark.element.parentElement?.before(h("div", { class: "sw-unit", title: HOST_CLOCKS }, "by the hosts' clocks"));
   const update = () => {
     const { median = NaN, p99 = NaN } = store.last?.signals ?? {};
     setVisible(why, p99 > 0);
@@ -30,9 +31,9 @@ export function latencyTile(store: Store, selection: Selection): Part {
   return { element, update };
 }
 
-export function ageTile(store: Store, _selection?: Selection): Part {
+export function ageTile(store: Store, selection?: Selection): Part {
   const spark = sparkline(store, "data age");
-  const { element, set } = tile("Data age", spark.element);
+  const { element, set } = tile("Data age", [spark.element], linkWriter(store, selection));
   const update = () => {
     const isFound = store.summary.findings?.some(({ cause }) => cause === "old data" || cause === "falling behind");
     setAttribute(element, "data-found", isFound);
@@ -46,7 +47,7 @@ export function ageTile(store: Store, _selection?: Selection): Part {
     set(
       figure,
       grows ? `${unit}, growing` : unit,
-      `at ${name}`,
+      ["at ", { node: name }],
       `The newest complete results at ${name} are ${duration(age)} old.`,
     );
   };
@@ -61,7 +62,7 @@ function whyNoAge({ last, over }: Store): string {
 
 export function memoryTile(store: Store): Part {
   const spark = sparkline(store, "memory");
-  const { element, set } = tile("Memory", spark.element);
+  const { element, set } = tile("Memory", [spark.element]);
   const update = () => {
     const { memory = NaN, used = NaN, limit = NaN, secondsLeft = NaN } = store.last?.signals ?? {};
     const isFound = store.summary.findings?.some((each) => each.cause === "growing state" || each.limit === "memory");
