@@ -19,7 +19,7 @@ from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, Tone, draw_ht
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.advice import advice_in
 from streamweave_lab.status.diagnosis.conditions import sentences_on
-from streamweave_lab.status.document import NodeStatus, Status, item_count, shards_text
+from streamweave_lab.status.document import NodeStatus, Status, findings_clause, item_count, shards_text
 from streamweave_lab.status.ending import ENDED, KILLED, Ending, ending
 from streamweave_lab.status.findings import EDITED, edit_findings, findings, guarantee_findings, marks, server_findings
 from streamweave_lab.status.losses import with_advice
@@ -28,15 +28,30 @@ from streamweave_lab.status.signals.overview import amount_text, overview, state
 
 # Inline styles, because a page that does not trust a notebook removes all others. They suit light and dark pages.
 _BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"
+_RULE = "1px solid rgba(120,140,165,.25)"
+_FRAME = f"border:{_RULE};border-radius:8px;padding:10px 12px;overflow:auto"
 _TABLES = "display:flex;flex-wrap:wrap;gap:0 56px;align-items:flex-start"
-_FIGURES = "display:flex;flex-wrap:wrap;gap:4px 32px;margin-top:6px"
+_FIGURES = "display:flex;flex-wrap:wrap;gap:8px 0;margin:10px 0"
+_TILE = f"border-left:{_RULE};padding:0 16px 0 10px;font-size:11px"
+_PILL = "border-radius:12px;padding:3px 10px;margin:0 4px;font-size:12px"
+_TINTED = "border-radius:5px;padding:4px 10px;margin-top:6px;font-size:12px"
 _TABLE = "border-collapse:collapse;margin:8px 0;font-size:12px;color:inherit"
-_LEFT = "text-align:left;padding:3px 16px 3px 0;border-bottom:1px solid rgba(128,128,128,.35)"
+_ROW = "background-color:transparent"  # JupyterLab would stripe the rows
+_LEFT = f"text-align:left;padding:3px 16px 3px 0;border-bottom:{_RULE}"
 _RIGHT = _LEFT.replace("left", "right", 1) + ";font-variant-numeric:tabular-nums"
 _QUIET = "opacity:.75"
+_HEAD = f";font-weight:normal;font-size:11px;{_QUIET}"
 _CODE = "margin:2px 0 8px;padding:4px 8px;white-space:pre-wrap;font-size:12px;background-color:rgba(128,128,128,.12)"
 _SIGNS = {"ok": "✓", "ended": "■", "paused": "❚❚", "short": "▲", "failed": "✕"}
 """By the tone of a run's end; "short" means that something was left undone or dropped."""
+_TINTS = {
+    "ok": "56,160,70",
+    "advice": "33,130,230",
+    "warning": "245,124,0",
+    "short": "220,50,47",
+    "failed": "220,50,47",
+}
+"""Red, green and blue by tone. Other tones are grey."""
 
 
 def static_view(status: Status, failure: FailureHelp | None = None) -> str:
@@ -53,19 +68,22 @@ def static_view(status: Status, failure: FailureHelp | None = None) -> str:
 def picture(status: Status, failure: FailureHelp | None = None) -> str:
     """Return a run as HTML without scripts, with its numbers, their time and its diagnosis even if it has not ended."""
     end = ending(status)
-    title = _title_of_moment(status) if end is None else _title(status, end) + _failure_html(failure)
-    return _view(status, title + _figures(status), calm_drawing(status), numbers=True, timed=True)
+    if end is None:
+        head = _title_of_moment(status) + _figures(status) + _diagnosis(status)
+    else:
+        head = _title(status, end) + _failure_html(failure) + _figures(status)
+    return _view(status, head, calm_drawing(status), numbers=True, timed=True)
 
 
 def _figures(status: Status) -> str:
-    """Return the findings, and the latency, data age and memory."""
+    """Return the latency, data age and memory, and the findings."""
     tiles = (
-        f'<div><div style="{_QUIET}">{escape(name.capitalize())}</div>'
-        f"<strong>{escape(value)}</strong> {escape(detail)}</div>"
+        f'<div style="{_TILE}"><div style="{_QUIET}">{escape(name.capitalize())}</div>'
+        f'<strong style="font-size:20px">{escape(value)}</strong> <div style="{_QUIET}">{escape(detail)}</div></div>'
         for name, value, detail in overview(status)
     )
-    found = _lines(f"Finding: {each.sentence}" for each in status.findings)
-    return f'{found}<div style="{_FIGURES}">{"".join(tiles)}</div>'
+    found = _lines((f"Finding: {each.sentence}" for each in status.findings), "warning")
+    return f'<div style="{_FIGURES}">{"".join(tiles)}</div>{found}'
 
 
 def _title_of_moment(status: Status) -> str:
@@ -74,10 +92,28 @@ def _title_of_moment(status: Status) -> str:
         text += f", and not ready: {'; '.join(status.reasons)}"
     if losses := status.losses:
         text += f"; {with_advice(losses)}"
-    # Such as the bottleneck, and whether each server is reachable.
-    sentences = [*findings(status), *(sentence for sentence, _ in server_findings(status))]
-    sentences += [f"Advice: {advice.sentence}" for advice in advice_in(status)]
-    return f"<strong>{escape(status.graph)}</strong> {escape(text)}{_lines(sentences)}"
+    tone = "warning" if status.findings else "ok"
+    pill = _pill(f"Ready{findings_clause(status)}", tone) if status.ready else ""
+    return f"{_name(status)} {pill} {escape(text)}"
+
+
+def _diagnosis(status: Status) -> str:
+    """Return what holds the run up, such as the bottleneck, whether each server is reachable, and the advice."""
+    servers = _lines(sentence for sentence, _ in server_findings(status))
+    advice = _lines((f"Advice: {each.sentence}" for each in advice_in(status)), "advice")
+    return _lines(findings(status), "warning") + servers + advice
+
+
+def _name(status: Status) -> str:
+    return f'<strong style="font-size:16px">{escape(status.graph)}</strong>'
+
+
+def _pill(text: str, tone: str) -> str:
+    return f'<strong style="{_PILL};{_tint(tone, 0.2)}">{escape(text)}</strong>'
+
+
+def _tint(tone: str, share: float) -> str:
+    return f"background-color:rgba({_TINTS.get(tone, '120,140,165')},{share})"
 
 
 def _view(status: Status, title: str, image: str, *, numbers: bool, timed: bool = False) -> str:
@@ -92,7 +128,7 @@ def _view(status: Status, title: str, image: str, *, numbers: bool, timed: bool 
     if numbers:
         tables = _nodes_table(status, timed=timed) + _ports_table(status) + _edges_table(status)
         parts.append(f'<div style="{_TABLES}">{tables}</div>')
-    return f'<div style="{_BOX}">{"".join(parts)}</div>'
+    return f'<div style="{_BOX};{_FRAME}">{"".join(parts)}</div>'
 
 
 def _failure_html(failure: FailureHelp | None) -> str:
@@ -108,8 +144,8 @@ def _failure_html(failure: FailureHelp | None) -> str:
     return f'<div style="margin-top:6px">{"".join(parts)}</div>'
 
 
-def _lines(sentences: Iterable[str]) -> str:
-    return "".join(f"<div>{escape(sentence)}</div>" for sentence in sentences)
+def _lines(sentences: Iterable[str], tone: str = "") -> str:
+    return "".join(f'<div style="{_TINTED};{_tint(tone, 0.1)}">{escape(sentence)}</div>' for sentence in sentences)
 
 
 def _tuned_text(status: Status) -> str:
@@ -148,7 +184,7 @@ def _calm_look(node: NodeStatus, mark: str | None) -> NodeLook:
 
 
 def _shape(status: Status) -> GraphShape:
-    nodes = tuple(NodeShape(node.name, node.kind, node.role) for node in status.nodes)
+    nodes = tuple(NodeShape(node.name, node.kind, node.role, part=node.part) for node in status.nodes)
     return GraphShape(status.graph, nodes, tuple(EdgeShape(edge.source, edge.target) for edge in status.edges))
 
 
@@ -164,17 +200,17 @@ def _caption(node: NodeStatus) -> str:
 
 
 def _title(status: Status, end: Ending | None) -> str:
-    name = f"<strong>{escape(status.graph)}</strong>"
+    name = _name(status)
     if end is None:
         text = f"was {'standing by' if stands_by(status) else 'running'} when this was shown"
         if status.stale_seconds is not None:
             text = f"was {status.state} when it was last heard of, {status.stale_seconds:,.0f} s before this was shown"
-        broken = _lines(sentences_on(status, "broken"))
+        broken = _lines(sentences_on(status, "broken"), "warning")
         return f'{name} <span style="{_QUIET}">{text}; this is its graph.</span>{broken}'
     are_losses_known = all(event.event != KILLED for event in status.events)  # a killed run has not counted its losses
     no_losses = ", nothing dropped" if are_losses_known and not status.losses else ""
-    text = f"{end.word}{no_losses}" + (f". {end.sentence}" if end.sentence else "")
-    return f"{name} {_SIGNS[end.tone]} {escape(text)}{_lines(sentences_on(status, 'disorder'))}"
+    pill = _pill(f"{_SIGNS[end.tone]} {end.word}{no_losses}", end.tone)
+    return f"{name} {pill} {escape(end.sentence)}{_lines(sentences_on(status, 'disorder'), 'warning')}"
 
 
 def _nodes_table(status: Status, *, timed: bool) -> str:
@@ -219,11 +255,11 @@ def _edges_table(status: Status) -> str:
 def _table(head: Sequence[str], rows: Iterable[Sequence[str]], numbers_from: int) -> str:
     """Return an HTML table. The columns from the index `numbers_from` on are aligned to the right."""
 
-    def cells(row: Sequence[str], tag: str) -> str:
+    def cells(row: Sequence[str], tag: str, more: str = "") -> str:
         styles = [_LEFT if i < numbers_from else _RIGHT for i in range(len(row))]
         return "".join(
-            f'<{tag} style="{style}">{escape(cell)}</{tag}>' for style, cell in zip(styles, row, strict=True)
+            f'<{tag} style="{style}{more}">{escape(cell)}</{tag}>' for style, cell in zip(styles, row, strict=True)
         )
 
-    body = "".join(f"<tr>{cells(row, 'td')}</tr>" for row in rows)
-    return f'<table style="{_TABLE}"><thead><tr>{cells(head, "th")}</tr></thead><tbody>{body}</tbody></table>'
+    body = "".join(f'<tr style="{_ROW}">{cells(row, "td")}</tr>' for row in rows)
+    return f'<table style="{_TABLE}"><thead><tr>{cells(head, "th", _HEAD)}</tr></thead><tbody>{body}</tbody></table>'

@@ -4,6 +4,7 @@ import asyncio
 import json
 import sys
 from dataclasses import replace
+from math import nan
 
 import pytest
 
@@ -13,7 +14,7 @@ from streamweave_lab.jupyter.frames import events, frame
 from streamweave_lab.jupyter.panels.settings_reader import reader_of
 from streamweave_lab.jupyter.report.charts import charts
 from streamweave_lab.jupyter.report.page import report_of
-from streamweave_lab.jupyter.report.series import series_of
+from streamweave_lab.jupyter.report.series import series_of, smoothed
 from streamweave_lab.testing.loop import run_virtual
 from tests.jupyter.runs import HOSTILE, Limits, finished, sieve
 from tests.ops.metrics.signals import with_signals
@@ -32,6 +33,11 @@ def test_rates_and_queues_are_read_from_the_frames():
     assert series.rates == {"numbers": [200, 50], "check": [200, 50], "good": [180, 45], "bad": [20, 5]}
     assert series.refused["check"] == [20, 5]
     assert list(series.queued.values()) == [[200, 400], [201, 401], [202, 402]]
+
+
+def test_smoothing_spreads_a_peak_and_keeps_gaps_and_steady_rises():
+    means = smoothed(range(9), [0, 0, 9, 0, 0, nan, 1, 2, 3], 2)
+    assert means == pytest.approx([0, 3, 3, 3, 0, nan, 1, 2, 3], nan_ok=True)
 
 
 def test_latency_age_and_memory_are_read_from_the_frames():

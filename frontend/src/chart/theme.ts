@@ -1,5 +1,7 @@
 // Give a figure the colours and the font of the page, wherever its user has not chosen any.
 
+import type { Part } from "./bokeh.js";
+
 export interface Look {
   ink: string;
   ground: string;
@@ -34,9 +36,20 @@ export function watchLook(element: HTMLElement, listener: () => void): () => voi
 export function themed(item: object, look: Look): object {
   const defaults = defaultsOf(look);
   return JSON.parse(JSON.stringify(item), (_, value) => {
+    if (value?.type === "object" && value.name === "GlyphRenderer") return withHover(value);
     const own = value?.type === "object" && defaults[String(value.name).replace(/.+Axis$/, "Axis")];
     return own ? { ...value, attributes: { ...own, ...value.attributes } } : value;
   });
+}
+
+/** Let the line of a series grow thicker under the pointer, in whatever style its user has given it. */
+function withHover(renderer: Part): Part {
+  const { name, id, attributes = {} } = renderer.attributes?.glyph ?? {};
+  const { x, y, line_width = 1 } = attributes;
+  if (name !== "Line" || x?.field !== "x" || y?.field !== "y") return renderer;
+  const style = Object.fromEntries(Object.entries(attributes).filter(([key]) => key.startsWith("line_")));
+  const hover_glyph = { type: "object", name, id: `${id}-hover`, attributes: { ...style, line_width: 2 * line_width } };
+  return { ...renderer, attributes: { hover_glyph, ...renderer.attributes } };
 }
 
 function defaultsOf({ ink, ground, font }: Look): Record<string, object> {

@@ -14,7 +14,7 @@ export function isTrouble(store: Store, { level, event, node }: RunEvent): boole
   return level !== "info" && !(event === REFUSED && store.isConnected(`${node}.error`));
 }
 
-export function eventsPanel(store: Store, selection?: Selection): Part {
+export function eventsPanel(store: Store, selection: Selection): Part {
   const indexes = new Map<string | null, number>(store.topology.nodes.map(({ name }, i) => [name, i]));
   // Only the newest events about refused items are kept, but all refused items are counted.
   const timesOf = ({ event, node, times, earlier }: RunEvent) => {

@@ -13,7 +13,7 @@ export function failureOf({ summary, earlierRun }: Store): FailureHelp | null {
   return earlierRun ? null : (summary.failure ?? null);
 }
 
-export function failurePanel(store: Store, selection?: Selection): Part {
+export function failurePanel(store: Store, selection: Selection): Part {
   // It is always in the page, because screen readers announce only changes of what they know.
   const announced = h("p", { class: "sw-aside", role: "status" });
   const panel = h("section", { class: "sw-failure", "aria-label": "Failure", hidden: true });

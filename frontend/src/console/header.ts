@@ -17,7 +17,7 @@ const HOSTS: Record<string, string> = {
   cluster: "on several workers",
 };
 
-export function header(store: Store, buttons: Element, outcome: Element, selection?: Selection): Part {
+export function header(store: Store, buttons: Element, outcome: Element, selection: Selection): Part {
   const write = linkWriter(store, selection);
   const stateIcon = icon();
   const ready = h("span", {});

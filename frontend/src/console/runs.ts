@@ -22,7 +22,7 @@ function whenText({ at, has_ending }: ShownEnd): string {
 const closedAt = new WeakMap<Store, number | undefined>();
 
 /** Which run is shown and when it ended, its traceback, and the way to the last earlier run that ended badly. */
-export function runsNotice(store: Store, selection?: Selection): Part {
+export function runsNotice(store: Store, selection: Selection): Part {
   const shown = h("p", { "data-note": "run" });
   const trace = h("pre", { tabindex: 0 });
   const traceback = h("details", {}, h("summary", {}, "Traceback"), trace);

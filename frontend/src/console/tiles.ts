@@ -80,7 +80,7 @@ export function throughputTile(store: Store): Part {
   return { element, update };
 }
 
-export function bottleneckTile(store: Store, selection?: Selection): Part {
+export function bottleneckTile(store: Store, selection: Selection): Part {
   const { element, set } = tile("Bottleneck", [], linkWriter(store, selection));
   const update = () => {
     const { slowest, slow_edge, slow_why, state } = store.summary;

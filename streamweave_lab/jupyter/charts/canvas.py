@@ -1,4 +1,4 @@
-"""Charts and traces share these colours, and these axes and images for pictures without scripts.
+"""Charts have these colours, and share with traces these axes and images for pictures without scripts.
 
 This file needs neither NumPy nor Bokeh, which take long to import.
 """
@@ -11,10 +11,13 @@ from html import escape
 from math import ceil, floor, log10
 
 COLOURS = (
-    "#2f8fdd", "#f28e2b", "#3aa655", "#e15759", "#9a77d1", "#17b0c4", "#e377c2", "#c9a400", "#a9745b", "#8a94a0",
-    "#5a62e0", "#c75b12", "#8cc152", "#c2357f", "#0f8f7d", "#7fb8e6", "#f4978e", "#7d8c1f", "#bb55dd", "#5fcfa8",
+    "#2f79d5", "#03bcc2", "#8c3e91", "#928b04", "#b387fa", "#446720", "#b65a98", "#71a479", "#8a94a0", "#5a50e0",
+    "#8cc152", "#e377c2", "#0f8f7d", "#7fb8e6", "#bb55dd", "#2ba640", "#2a6a88", "#bdb76b", "#8478b0", "#5fcfa8",
 )  # fmt: skip
-"""One for each series. All can be seen on white and on black."""
+"""One for each series. All can be seen on white and on black, and none is orange or red, which mean trouble.
+
+Colour-blind people can tell the first eight apart. The console has those in `shared/lines.ts`.
+"""
 GREY = "#7c8490"
 """A picture cannot know the theme of its page, and this can be read on white and on black."""
 _TICKS = 7

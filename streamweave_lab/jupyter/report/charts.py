@@ -7,6 +7,7 @@ about once a second; those of earlier runs of the same graph are drawn before th
 from __future__ import annotations
 
 import json
+from importlib.resources import files
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
@@ -16,9 +17,10 @@ from bokeh.models.annotations.labels import Label
 from bokeh.plotting import figure
 
 from streamweave_lab.jupyter.assets import bokeh_library
+from streamweave_lab.jupyter.charts.canvas import COLOURS, GREY
 from streamweave_lab.jupyter.report.markup import Html, note, tag
-from streamweave_lab.jupyter.report.series import Series, joined, series_of
-from streamweave_lab.showing import cut_to
+from streamweave_lab.jupyter.report.series import Series, joined, series_of, smoothed, window_for
+from streamweave_lab.showing import cut_to, duration
 from streamweave_lab.status.document import Status, item_count
 from streamweave_lab.status.findings import change_of
 
@@ -27,9 +29,8 @@ if TYPE_CHECKING:
 
     from streamweave_lab.jupyter.earlier_runs import KeptRun
 
-_COLOURS = ("#0072b2", "#009e73", "#7a68c9", "#56b4e9", "#cc79a7", "#5b6675")
-_DASHES = ("solid", "dashed", "dotted")
-_MARK_COLOUR = "#59636e"
+_LINE_COLOURS = COLOURS[:8]
+_MOST_LINES = 6
 _CHARACTERS_ACROSS = 110
 """About so many characters of a mark's text fit across a chart in a narrow window."""
 _FEWEST_CHARACTERS = 8
@@ -41,24 +42,46 @@ _NO_RATES = "There are no rates over time: they are recorded only once a console
 def charts(status: Status, frames: Sequence[bytes], earlier: Sequence[KeptRun] = ()) -> tuple[list[Html], list[str]]:
     """Return the HTML with an empty element for each chart, and the scripts that draw into these, BokehJS first."""
     # `last` is the final Status of an earlier run, and `history` has its frames.
-    series = joined([*(series_of(run.last, tuple(run.history)) for run in earlier), series_of(status, frames)])
+    runs = [*(series_of(run.last, tuple(run.history)) for run in earlier), series_of(status, frames)]
+    series, window = joined(runs), window_for(runs)
     changes = _changes([*(run.last for run in earlier), status])
-    over_time = list(_over_time(series, changes)) if len(series.times) > 1 else []
+    over_time = list(_over_time(series, changes, window)) if len(series.times) > 1 else []
     placeholders, bokeh_items = [], []
     for i, (title, chart) in enumerate([*over_time, *_totals(status)]):
         wide = "wide" if i < len(over_time) else ""
-        placeholders.append(tag("figure", tag("figcaption", title), tag("div", id=f"chart-{i}"), class_=wide))
+        legend = _legend(chart) if wide else ""
+        placeholders.append(tag("figure", tag("figcaption", title), tag("div", id=f"chart-{i}"), legend, class_=wide))
         bokeh_items.append({**json_item(chart), "target_id": f"chart-{i}"})
     library = bokeh_library().decode()
     data = json.dumps(bokeh_items).replace("<", "\\u003c")  # "</script>" in a name must not end the script
     gaps = "A gap in the lines is a restart. " if earlier else ""
-    hint = f"{gaps}An upright line marks a change of the settings. Click a name to hide its line."
+    smoothing = f"Lines are smoothed over {duration(window)}; the faint ones are as measured. " if window else ""
+    hint = f"{smoothing}{gaps}An upright line marks a change of the settings. Click a name to hide its line."
     parts = [
         note(hint if over_time else _NO_RATES),
         tag("noscript", "The charts need JavaScript. Their totals are also in the account below."),
         tag("div", *placeholders, class_="charts"),
     ]
-    return parts, [library, f"for (const item of {data}) Bokeh.embed.embed_item(item);"]
+    script = files(__package__).joinpath("charts.js").read_text(encoding="utf-8")
+    return parts, [library, f"{script}for (const item of {data}) draw(item);"]
+
+
+def _legend(chart: Any) -> Html:
+    """Return a button for each line. Bokeh's own legend cannot light up a line."""
+    colours = {each.name: each.glyph.line_color for each in chart.renderers if each.name}
+    keys = (tag("button", name, style=f"--colour:{colour}", aria_pressed="true") for name, colour in colours.items())
+    return tag("div", *keys, class_="keys")
+
+
+def _colours(names: Sequence[str], known: dict[str, str]) -> dict[str, str]:
+    """Return different colours for these lines. Each keeps the one that it has in `known`, unless that is taken."""
+    free = sorted(_LINE_COLOURS, key=[*known.values()].count)
+    colours = {}
+    for name in sorted(names, key=lambda name: name not in known):
+        colours[name] = known[name] if known.get(name) in free else free[0]
+        free.remove(colours[name])
+        known.setdefault(name, colours[name])
+    return colours
 
 
 def _changes(runs: Sequence[Status]) -> dict[float, str]:
@@ -67,7 +90,7 @@ def _changes(runs: Sequence[Status]) -> dict[float, str]:
     return {event.at: change for event in events if (change := change_of(event)) is not None}
 
 
-def _over_time(series: Series, changes: Mapping[float, str]) -> Iterator[tuple[str, Any]]:
+def _over_time(series: Series, changes: Mapping[float, str], window: int) -> Iterator[tuple[str, Any]]:
     """Yield the title and the figure of each line chart. Lines that are always 0 are left out, except for rates."""
     values_by_title = {
         "Items per second": series.rates,
@@ -75,14 +98,17 @@ def _over_time(series: Series, changes: Mapping[float, str]) -> Iterator[tuple[s
         "Queued items": series.queued,
         **series.levels,
     }
+    known: dict[str, str] = {}
     for title, lines in values_by_title.items():
         sums = {
             name: sum(value for value in line if value > 0) for name, line in lines.items()
         }  # leaves out NaN, a gap
         totals = {name: total for name, total in sums.items() if total or lines is series.rates}
         if totals:
-            names, title_suffix = _largest(totals, len(_COLOURS))
-            yield title + title_suffix, _lines(series.times, {name: lines[name] for name in names}, changes)
+            names, title_suffix = _largest(totals, _MOST_LINES)
+            chart = _lines(series.times, {name: lines[name] for name in names}, _colours(names, known), window)
+            _mark(chart, {at: change for at, change in changes.items() if at >= series.times[0]}, series.times)
+            yield title + title_suffix, chart
 
 
 def _totals(status: Status) -> Iterator[tuple[str, Any]]:
@@ -110,43 +136,37 @@ def _largest(values: Mapping[str, float], max_names: int) -> tuple[list[str], st
     return [name for name in values if name in chosen], title_suffix
 
 
-def _lines(times: list[float], lines: Mapping[str, list[float]], changes: Mapping[float, str]) -> Any:
-    """Return a line chart, with an upright line at each time in `changes`. Bokeh takes times in milliseconds."""
-    chart = _figure(height=250, x_axis_type="datetime")
-    for i, (name, values) in enumerate(lines.items()):
-        chart.line(
-            [1000 * at for at in times],
-            values,
-            name=name,
-            legend_label=name,
-            color=_COLOURS[i],
-            line_width=2,
-            line_dash=_DASHES[i % len(_DASHES)],
-        )
-    tips = [("name", "$name"), ("time", "@x{%T}"), ("value", "@y{0,0.[00]}")]
-    chart.add_tools(HoverTool(tooltips=tips, formatters={"@x": "datetime"}, renderers=[*chart.renderers]))
-    _mark(chart, {at: change for at, change in changes.items() if at >= times[0]}, times)
+def _lines(times: list[float], lines: Mapping[str, list[float]], colours: Mapping[str, str], window: int) -> Any:
+    """Return a line chart that is smoothed over `window` seconds. Bokeh takes times in milliseconds."""
+    chart = _figure(height=200, x_axis_type="datetime", min_border_left=56)
+    means = []
+    for name, values in lines.items():
+        columns = {"x": [1000 * at for at in times], "y": values, "mean": smoothed(times, values, window)}
+        look = {"source": ColumnDataSource(columns), "name": name, "color": colours[name], "line_join": "round"}
+        if window:
+            chart.line("x", "y", alpha=0.2, muted_alpha=0.04, **look)
+        means.append(chart.line("x", "mean", line_width=2, hover_line_width=3.5, muted_alpha=0.2, **look))
+    tips = [("name", "$name"), ("time", "@x{%T}"), ("measured", "@y{0,0.[00]}")]
+    chart.add_tools(HoverTool(tooltips=tips, formatters={"@x": "datetime"}, renderers=means))
     time_formats: dict[str, Any] = dict.fromkeys(("seconds", "minsec", "minutes", "hourmin", "hours"), "%T")
     chart.xaxis.formatter = DatetimeTickFormatter(milliseconds="%T.%1N", **time_formats)
     chart.yaxis.formatter = NumeralTickFormatter(format="0,0.[00]")
     chart.y_range.start = 0
-    legend = chart.legend[0]
-    legend.update(click_policy="hide", location="left", ncols=3, border_line_alpha=0, margin=0, spacing=8, padding=2)
-    chart.add_layout(legend, "below")
+    chart.xgrid.visible = False
     return chart
 
 
 def _mark(chart: Any, changes: Mapping[float, str], times: list[float]) -> None:
     """Draw an upright line for each change. Its text is shown on hover, and beside it as far as there is room."""
     source = ColumnDataSource({"x": [1000 * at for at in changes], "change": [*changes.values()]})
-    spans = chart.vspan(x="x", source=source, line_color=_MARK_COLOUR)
+    spans = chart.vspan(x="x", source=source, line_color=GREY)
     tips = [("change", "@change"), ("time", "@x{%T}")]
     chart.add_tools(HoverTool(tooltips=tips, formatters={"@x": "datetime"}, renderers=[spans]))
     for at, until in pairwise([*changes, times[-1]]):
         room = int(_CHARACTERS_ACROSS * (until - at) / (times[-1] - times[0]))
         if room >= _FEWEST_CHARACTERS:
             text = cut_to(changes[at], room)
-            style: dict[str, Any] = {"text_font_size": "11px", "text_color": _MARK_COLOUR}
+            style: dict[str, Any] = {"text_font_size": "11px", "text_color": GREY}
             # PlainText, because Bokeh would take a user's "$$" for the start of a formula.
             label = Label(x=1000 * at, y=4, x_offset=4, y_units="screen", text=PlainText(text=text), **style)
             chart.add_layout(label)
@@ -158,7 +178,7 @@ def _bars(values: Mapping[str, float]) -> Any:
     labels = short if len(set(short)) == len(short) else [*values]
     chart = _figure(height=40 + 24 * len(values), y_range=labels[::-1])
     source = ColumnDataSource({"label": labels, "name": [*values], "value": [*values.values()]})
-    chart.hbar(y="label", right="value", height=0.65, source=source, color="#6f8fb3")
+    chart.hbar(y="label", right="value", height=0.5, source=source, color=COLOURS[0], border_radius=2)
     chart.add_tools(HoverTool(tooltips=[("name", "@name"), ("value", "@value{0,0.[0000]}")]))
     chart.xaxis.formatter = NumeralTickFormatter(format="0,0.[00000]a")
     chart.xaxis.ticker.desired_num_ticks = 4
@@ -169,7 +189,11 @@ def _bars(values: Mapping[str, float]) -> Any:
 
 def _figure(**options: Any) -> Any:
     chart = figure(sizing_mode="stretch_width", tools="", toolbar_location=None, outline_line_color=None, **options)
-    chart.min_border_right = 24
+    # Without a ground of its own, and with grey texts, a chart suits a light and a dark page.
+    chart.update(min_border_right=24, background_fill_color=None, border_fill_color=None)
+    for grid in chart.grid:
+        grid.update(grid_line_color=GREY, grid_line_alpha=0.2)
     for axis in chart.axis:
-        axis.update(axis_line_color="#c5cad1", major_tick_line_color=None, minor_tick_line_color=None)
+        axis.update(axis_line_color=None, major_tick_line_color=None, minor_tick_line_color=None)
+        axis.update(major_label_text_color=GREY, major_label_text_font="system-ui")
     return chart

@@ -43,7 +43,11 @@ def summary(status: Status, before: Sequence[ShownEnd] = ()) -> Iterator[Html]:
         word = f"{status.state}, {'ready' if status.ready else 'not ready'}"
         is_bad = not status.ready
     tone = "bad" if is_bad else ""
-    yield tag("h1", status.graph, " ", tag("span", word, findings_clause(status), class_=f"state {tone}"))
+    is_well = end.tone == "ok" if end else status.ready
+    pill = "good" if is_well else tone
+    if is_well and findings_clause(status):
+        pill = "warning"
+    yield tag("h1", status.graph, " ", tag("span", word, findings_clause(status), class_=f"state {pill}"))
     times = {"Written": SYSTEM_CLOCK.wall(), "started": status.started_at, "ended": status.ended_at}
     time_texts = [f"{name} {utc_text(at)} UTC" for name, at in times.items() if at is not None]
     if status.host == "virtual":
@@ -76,7 +80,7 @@ def _signals(status: Status) -> Iterator[Html]:
     if figures:
         yield tag("dl", *figures)
     for each in status.findings:
-        title = tag("h3", f"{each.cause.capitalize()}, since {utc_text(each.since)}")
+        title = tag("strong", f"{each.cause.capitalize()}, since {utc_text(each.since)}")
         yield tag("article", title, tag("p", each.sentence), class_="finding")
 
 

@@ -7,16 +7,21 @@ those of each edge. The difference between two frames gives a rate.
 from __future__ import annotations
 
 from array import array
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from itertools import pairwise
-from math import nan
+from itertools import groupby, pairwise
+from math import isnan, nan
 
 from streamweave_lab.jupyter.frames import frame, layout
 from streamweave_lab.status.document import Status
 
 _SHORTEST_SECONDS = 0.5
 """Over a shorter time, one batch looks like a high rate."""
+_LONG_SPAN = 120
+"""From so many seconds on, lines are smoothed, as in the console."""
+_WINDOWS = 16
+_WINDOW_SECONDS = (5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43_200, 86_400)
 LEVELS = {
     "Latency, 99th percentile in ms": ("latency p99", "", 1e3),
     "Data age in seconds": ("data age", "", 1.0),
@@ -64,6 +69,25 @@ def joined(runs: Sequence[Series]) -> Series:
         queued=join_lines([run.queued for run in runs]),
         levels={title: join_lines([run.levels[title] for run in runs]) for title in LEVELS},
     )
+
+
+def window_for(runs: Sequence[Series]) -> int:
+    """Return over how many seconds the lines of these runs are smoothed; 0 if they are too short for that."""
+    span = sum(run.times[-1] - run.times[0] for run in runs if run.times)
+    return max(each for each in _WINDOW_SECONDS if each <= span / _WINDOWS) if span >= _LONG_SPAN else 0
+
+
+def smoothed(times: Sequence[float], values: Sequence[float], seconds: float) -> list[float]:
+    """Return the mean over `seconds` around each value. It narrows towards gaps and ends, so a rise stays straight."""
+    means: list[float] = []
+    for _, stretch in groupby(values, key=isnan):
+        start, end = len(means), len(means) + len([*stretch])
+        for i in range(start, end):
+            before = i - bisect_left(times, times[i] - seconds / 2, start, i)
+            after = bisect_right(times, times[i] + seconds / 2, i + 1, end) - i - 1
+            reach = min(before, after)
+            means.append(sum(values[i - reach : i + reach + 1]) / (2 * reach + 1))
+    return means
 
 
 def series_of(status: Status, frames: Sequence[bytes]) -> Series:

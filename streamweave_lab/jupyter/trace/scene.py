@@ -18,15 +18,15 @@ from streamweave_lab.engine.tracing.answers import sending_text
 from streamweave_lab.engine.tracing.lateness import closing_move, move_to, too_late_for
 from streamweave_lab.engine.tracing.steps import End, Move, Recording, Span, Step
 from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.jupyter.charts.canvas import COLOURS, GREY
+from streamweave_lab.jupyter.charts.canvas import GREY
 from streamweave_lab.jupyter.trace.labels import label_of, texts_of_steps
 from streamweave_lab.operators.windows.sizes import Session, Sliding
 from streamweave_lab.showing import DATES_BEGIN, DATES_END, instant
 
 AFTER = 0.4
 """A result or a watermark is drawn this many ticks to the right of the item that has caused it."""
-_BLUE, _ORANGE, _GREEN, _RED, *_OTHER_COLOURS = COLOURS
-_PURPLE, _CYAN, _PINK, _YELLOW = _OTHER_COLOURS[:4]
+_BLUE, _ORANGE, _GREEN, _RED = "#2f8fdd", "#f28e2b", "#3aa655", "#e15759"
+_PURPLE, _CYAN, _PINK, _YELLOW = "#9a77d1", "#17b0c4", "#e377c2", "#c9a400"
 _OF_SOURCES, _OVERLAPPING = (_BLUE, _PURPLE, _CYAN), (_PURPLE, _YELLOW, _CYAN, _PINK)
 _CIRCLE, _DIAMOND = "M-4.5 0a4.5 4.5 0 1 0 9 0a4.5 4.5 0 1 0-9 0", "M0-7 5 0 0 7-5 0z"
 

@@ -52,6 +52,10 @@ def read_report(browser: Browser, file: Path, picture: str) -> str:
         page.screenshot(path=REPOSITORY / "artifacts" / f"{picture}.png", full_page=True)
         page.evaluate((REPOSITORY / "frontend/node_modules/axe-core/axe.min.js").read_text(encoding="utf-8"))
         assert [*problems, *findings(page, "html")] == []
+        for key in page.locator(".keys button").all()[:1]:
+            key.click()
+            hidden = "Bokeh.documents[0].roots()[0].renderers.find(line => !line.visible).name"
+            assert page.evaluate(hidden) == key.inner_text()
         return page.inner_text("body")
 
 

@@ -14,7 +14,7 @@ import { tuningList } from "./tuning.js";
 const NOTHING =
   'Nothing in this graph can change while it runs. For a value that can, write sw.setting("least", 0) in an expression, or pass a Config to start().';
 
-export function settingsPanel(link: Link, store: Store, selection?: Selection): Part {
+export function settingsPanel(link: Link, store: Store, selection: Selection): Part {
   const run = following(link, store, show);
   const { editor, draw } = run;
   const fields = fieldList(editor.draft, draw);

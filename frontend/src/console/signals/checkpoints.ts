@@ -23,7 +23,7 @@ export function failedCheckpoints(store: Store): number {
   return committed < 0 ? all.length : committed;
 }
 
-export function checkpointsPanel(store: Store, selection?: Selection): Part {
+export function checkpointsPanel(store: Store, selection: Selection): Part {
   const note = h("p", { class: "sw-sentence" });
   let rows: Checkpoint[] = [];
   const compared = (title: string, value: (row: Checkpoint) => number, format: (n: number) => string) => {

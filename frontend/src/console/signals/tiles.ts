@@ -31,7 +31,7 @@ export function latencyTile(store: Store, selection: Selection): Part {
   return { element, update };
 }
 
-export function ageTile(store: Store, selection?: Selection): Part {
+export function ageTile(store: Store, selection: Selection): Part {
   const spark = sparkline(store, "data age");
   const { element, set } = tile("Data age", [spark.element], linkWriter(store, selection));
   const update = () => {
