@@ -53,7 +53,7 @@ _complete_nodes()
 if TYPE_CHECKING:
     import os
 
-    from streamweave_lab import testing
+    from streamweave_lab import testing, widgets
     from streamweave_lab.actor import acting
     from streamweave_lab.connector_base.destination import Destination, Pending, Written
     from streamweave_lab.connector_base.destination_sink import DestinationSink
@@ -256,6 +256,7 @@ __all__ = [
     "std",
     "sum",
     "testing",
+    "widgets",
 ]
 
 
@@ -300,8 +301,8 @@ def __getattr__(name: str) -> Any:
         name = "SqliteStore"
     if name in _MODULES_OF_LAZY_NAMES:
         return getattr(import_module(_MODULES_OF_LAZY_NAMES[name]), name)
-    if name == "testing":
-        return import_module("streamweave_lab.testing")
+    if name in ("testing", "widgets"):
+        return import_module(f"streamweave_lab.{name}")
     hint = f"it is sw.connectors.{name}" if name in connectors.__all__ else hint_for(name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}" + (hint and f"; {hint}"))
 

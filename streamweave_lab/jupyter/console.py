@@ -3,7 +3,7 @@
 A *page* is a browser tab that shows the widget; there may be several. A timer on the kernel's event loop reads the run
 and hands what it read to the `Feed`. That keeps the history, and returns the message to send, if any: mostly a *frame*,
 all counters of one moment. Requests from pages go to a `Service` (the side panel, settings, advice, reports) or
-else to `Controls` (the buttons).
+else to `Controls` (the buttons). The single widgets of the run are its *followers*: they share its reads and messages.
 
 A widget lives as long as its kernel. So when the run has ended, the console keeps only its last Status and drops the
 run. It moves on if there is a *successor*: a run that resumes from this one's state, or the restarted process of a run
@@ -44,6 +44,7 @@ from streamweave_lab.jupyter.panels.questions import QuestionService
 from streamweave_lab.jupyter.panels.settings import Settings
 from streamweave_lab.jupyter.report.service import Reports
 from streamweave_lab.jupyter.static_view import static_view
+from streamweave_lab.jupyter.widgets.followers import Follower, Followers
 from streamweave_lab.showing import show_error
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
@@ -147,14 +148,14 @@ class Console(BaseWidget):
         self._has_moved_on = False
         """Whether it shows a successor of the run that it was made for."""
         self._timer: asyncio.TimerHandle | None = None
-        """The next read. It is None until a page has shown the console of an active run, and never again after that."""
+        """The next read. It is None until a page or follower needs the active run, and never again after that."""
         self._was_shown = False
         """Whether a page has shown the console, perhaps only after the end of its run."""
+        self.followers = Followers()
         self._loop = _loop_for(run)
         self._text = f"<console of run {run.name!r}>"
         super().__init__(topology=frames.topology(status, getattr(run, "url", None)), **self._feed.everything(status))
         self._connect_to(run)
-        RUNS_WITH_CONSOLES.add(run)  # so the engine knows that the user is shown the run's losses
         self.on_msg(self._on_message)
         if self._loop is None or status.state in ENDED or self._feed.recorded:
             self._release()
@@ -187,6 +188,16 @@ class Console(BaseWidget):
     def status(self) -> Status:
         """Return the Status that the console shows, also after the end of the run. From any thread."""
         return self._last_status if self._run is None else self._run.status()
+
+    def add_follower(self, widget: Follower) -> None:
+        """Keep the traits of a single widget up to date, also while no page watches."""
+        self.followers.add(widget, self.status())
+        soon_on(self._loop, self._begin_reading)
+
+    @property
+    def _is_followed(self) -> bool:
+        """Whether a page has shown the run, or a single widget has its traits from it."""
+        return self._was_shown or bool(self.followers.widgets)
 
     # --- Messages from pages. These may come on any thread, so an active run is only read on the loop. ---
 
@@ -232,11 +243,18 @@ class Console(BaseWidget):
         with self._report_errors():
             self.send(*self._feed.whole_message(self.status()))
 
+    def _begin_reading(self) -> None:
+        if self._timer is None:
+            self._read()
+
     def _read(self) -> None:
         """Read the run, send what has changed, and schedule the next time."""
         if self._timer is not None:
             self._timer.cancel()
-        if self._run is None or self._loop is None or self.comm is None:  # it has ended, or the widget was closed
+        if self._run is None or self._loop is None:  # it has ended
+            return
+        if self.comm is None:  # the console was closed, so its followers need a new one
+            self.followers.move_to(self._run)
             return
         now = SYSTEM_CLOCK.now()
         with self._report_errors():
@@ -246,16 +264,17 @@ class Console(BaseWidget):
             if number_reader is not None and not self._needs_whole_status(number_reader.run):
                 summary = read_summary(number_reader.run)  # quicker than a whole Status
                 status = summary.status
-                next_message = partial(self._feed.next_message_from_summary, summary, number_reader.read(), now)
+                numbers = number_reader.read()
+                next_message = partial(self._feed.next_message_from_summary, summary, numbers, now)
             else:
                 status = self._run.status()
-                next_message = partial(
-                    self._feed.next_message, status, now, None if number_reader is None else number_reader.read()
-                )
+                numbers = frames.numbers_of(status) if number_reader is None else number_reader.read()
+                next_message = partial(self._feed.next_message, status, now, numbers)
             if status.state in ENDED:
                 return  # `_show_end` sends the last state
             self._send_changes(next_message, now)
             self._fetch_past_once(self._run, status)
+            self.followers.tell(status, numbers, now)
         self._timer = self._loop.call_later(self._feed.interval(now), self._read)
 
     def _take_runs_before(self, run: Run) -> bool:
@@ -304,14 +323,16 @@ class Console(BaseWidget):
         soon_on(self._loop, self._show_successor, run)
 
     def _show_successor(self, run: LocalRun) -> None:
-        """Leave the past to a successor, and switch to it unless the output was cleared. Only if a page has looked."""
-        if self._loop is None or not self._was_shown:
+        """Leave the past and the followers to a successor's console. Switch to that run too, if this one is shown."""
+        if self._loop is None or not self._is_followed:
             return
         if self._run is not None:  # the end of the run before is shown first
             self._loop.call_later(_SETTLE_POLL_SECONDS, self._show_successor, run)
             return
         _RUNS_BEFORE[run] = self._feed.runs()
-        if not self._is_dismissed:
+        self.followers.move_to(run)
+        has_only_fed_others = self.followers.had_any and not self._outputs
+        if not self._is_dismissed and not has_only_fed_others:
             self._has_moved_on = True
             self._switch_to(run)
 
@@ -359,12 +380,13 @@ class Console(BaseWidget):
         self._take_runs_before(self._run)
         now = SYSTEM_CLOCK.now()
         self._send_changes(partial(self._feed.next_message, self._last_status, now), now)
-        if self._was_shown and (coming := next_run(self._run, self._last_status)) is not None:
+        if self._is_followed and (coming := next_run(self._run, self._last_status)) is not None:
             self._start_fetch(self._show_next_process(coming))
         self._release()
         whole = self._feed.everything(self._last_status)
         self.set_trait("present", whole["present"])  # so that a notebook saved with its widgets has the result
         self.set_trait("history", whole["history"])
+        self.followers.tell(self._last_status, frames.numbers_of(self._last_status), now)
 
     def _release(self) -> None:
         """Drop the reference to the run, because a widget lives as long as its kernel."""

@@ -13,6 +13,7 @@ from weakref import WeakKeyDictionary
 
 from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.events.ways_on import failure_help
+from streamweave_lab.engine.readings.read_losses import RUNS_WITH_CONSOLES
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing, optional
 from streamweave_lab.graph.drawing.shape import size_text
@@ -34,14 +35,21 @@ _CONSOLES: WeakKeyDictionary[Run, Console] = WeakKeyDictionary()
 
 
 def console(run: Run) -> Console:
-    """Return the live console of `run`. Each call returns the same console, unless it now shows a resumed run.
+    """Return the live console of `run`. Each call returns the same console, until it is closed or moves on.
 
     Raises: TypeError if `run` is not a run but, for example, a graph; MissingExtraError without anywidget.
     """
+    widget = shared_console(run)
+    RUNS_WITH_CONSOLES.add(run)  # so the engine knows that the user is shown the run's losses
+    return widget
+
+
+def shared_console(run: Run, needed_by: str = "a console") -> Console:
+    """Return the console of `run`, perhaps only to feed single widgets. The run then still warns of its losses."""
     if not hasattr(run, "status"):
-        raise TypeError(f"a console shows a run, not {type(run).__name__}: graph.start() returns one")
+        raise TypeError(f"{needed_by} shows a run, not {type(run).__name__}: graph.start() returns one")
     widget = _CONSOLES.get(run)
-    if widget is None or widget._has_moved_on:
+    if widget is None or widget._has_moved_on or widget.comm is None:
         widget = _CONSOLES[run] = _new_console(run)
         keep_picture(widget, lambda widget: picture(widget.status(), widget._feed.failure))
     return widget

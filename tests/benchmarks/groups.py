@@ -24,6 +24,7 @@ MODULES = (
     "ordinary_jobs",
     "memory",
     "console",
+    "widgets",
     "charts",
     "trace",
     "kernel",

@@ -74,7 +74,7 @@ function page(link: Link, selection: Selection, redraw: () => void): Page {
       },
       {
         name: "Runs",
-        make: () => runsPanel(store),
+        make: () => runsPanel(store, selection),
         applies: () => store.earlier.length > 0,
         troubles: () => store.earlier.filter(isBad).length,
       },

@@ -47,13 +47,13 @@ def _watched(lab: Lab, name: str, graph: dict[str, object], most: float, *, heap
     session = book.page.context.new_cdp_session(book.page)
     session.send("Performance.enable", {"timeDomain": "threadTicks"})  # other processes do not count
     book.run(0)
-    alone = _busy_ms(book, session)
+    alone = busy_ms(book, session)
     book.run(1)
     console, group, results = live(book, 1), f"{GROUP}, {name}", []
     for tab in ("Nodes", "Charts"):
         told(f"browser: {name}, {tab}")
         open_tab(console, tab)
-        spent = (_busy_ms(book, session) - alone) / FRAMES
+        spent = (busy_ms(book, session) - alone) / FRAMES
         results.append(Result(group, f"main thread a frame, tab {tab}", spent, "ms", most))
     if heap:
         told(f"browser: the heap over {HEAP_MINUTES} minutes")
@@ -63,7 +63,7 @@ def _watched(lab: Lab, name: str, graph: dict[str, object], most: float, *, heap
     return results
 
 
-def _busy_ms(book: Notebook, session: CDPSession) -> float:
+def busy_ms(book: Notebook, session: CDPSession) -> float:
     """Milliseconds a second that the main thread is busy."""
     book.page.wait_for_timeout(3000)
     before = _metrics(session)

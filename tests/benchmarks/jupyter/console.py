@@ -71,7 +71,7 @@ def _watched(pace: str) -> list[Result]:
         spent = kernel.value("spent[4:]")
     loop, processor, sending = zip(*spent, strict=True)
     frames = [m for m in messages if m["content"]["data"]["content"].get("frame")]
-    sizes = [_size(message) for message in frames[4:]]
+    sizes = [size_of(message) for message in frames[4:]]
     others = sum(m["content"]["data"]["method"] != "custom" for m in messages)
     group = f"{GROUP}, {ports} ports, {pace}"
     return [
@@ -85,6 +85,6 @@ def _watched(pace: str) -> list[Result]:
     ]
 
 
-def _size(message: dict[str, Any]) -> float:
+def size_of(message: dict[str, Any]) -> float:
     """Bytes on the wire, but for the envelope that every message of a kernel has."""
     return len(json.dumps(message["content"])) + sum(len(buffer) for buffer in message["buffers"])
