@@ -1,30 +1,33 @@
 // The panel Graph: the drawing of a run, with the tools to find one's way in it.
 
 import "./graph/graph.css";
-import { h, type Part, setAttribute, setLongText, setStyle, setText, setVisible, svg } from "./dom.js";
+import { h, type Part, setAttribute, setStyle, setText, setVisible, svg } from "./dom.js";
 import { counted } from "./format.js";
-import { arrange, Camera } from "./graph/camera.js";
-import { cardWidth } from "./graph/cards.js";
+import { Camera } from "./graph/camera.js";
 import { finder } from "./graph/finder.js";
 import { Flow } from "./graph/flow.js";
 import { followPointer } from "./graph/gestures.js";
+import { foldedAtFirst, type Group, groupsOf, without } from "./graph/groups.js";
 import { Lettering } from "./graph/lettering.js";
 import { Overview } from "./graph/overview.js";
-import { type Direction, type Placed, place } from "./graph/place.js";
+import { type Paper, paperFor } from "./graph/paper.js";
 import { Scene } from "./graph/scene.js";
-import { type Group, groupsOf, MANY_NODES, repetitive, type Shape, shapeOf, without } from "./graph/shape.js";
+import { type Shape, shapeOf } from "./graph/shape.js";
+import { linkWriter, plain, type Writer } from "./names.js";
 import type { Selected, Selection } from "./selection.js";
 import type { Store } from "./store.js";
 
 const ZOOM = 1.3;
 const PAN = 80; // pixels
+/** In a tab of its own, the drawing leaves so many pixels for the bar of the tabs below it. */
+const BELOW = 40;
 const ARROWS: Record<string, [number, number]> = {
   ArrowLeft: [-1, 0],
   ArrowRight: [1, 0],
   ArrowUp: [0, -1],
   ArrowDown: [0, 1],
 };
-const KEYS = "Arrows move between nodes, ports and edges, and pan with Shift. Enter opens one. C collapses branches.";
+const KEYS = "Arrows move between nodes, ports and edges, and pan with Shift. Enter opens one. C folds or unfolds.";
 
 export function graphPanel(store: Store, selection: Selection): Part {
   const panel = new GraphPanel(store, selection);
@@ -55,12 +58,16 @@ class GraphPanel {
   private readonly resizes = new ResizeObserver(() => requestAnimationFrame(() => this.resize()));
   private readonly finder: ReturnType<typeof finder>;
   private readonly flow: Flow;
-  private groups: Group[];
-  private collapsed: Group[];
+  private readonly write: Writer;
+  private readonly groups: Group[];
+  private folded: Group[];
   private shape: Shape;
-  private layouts: Partial<Record<Direction, Placed>> = {};
+  private sheet: Paper | undefined;
   private scene: Scene | null = null;
-  private width = 0;
+  private room = { width: 0, height: 0 };
+  private tabHeight = 0;
+  /** Whether the user has asked for all of a drawing that is very high. */
+  private isWhole = false;
   private chosen: Selected | null = null;
   private found = new Set<number>();
   /** The node that stays in view when the layout changes. */
@@ -72,10 +79,11 @@ class GraphPanel {
     private readonly selection: Selection,
   ) {
     const { topology } = store;
+    this.write = linkWriter(store, selection);
     this.flow = new Flow(store);
     this.groups = groupsOf(topology);
-    this.collapsed = repetitive(topology, this.groups);
-    this.shape = shapeOf(topology, this.collapsed);
+    this.folded = foldedAtFirst(topology, this.groups);
+    this.shape = shapeOf(topology, this.groups, this.folded);
     this.finder = finder(
       topology.nodes,
       (found, current) => this.mark(found, current),
@@ -88,7 +96,7 @@ class GraphPanel {
       this.groups.length > 0 && this.foldAll,
       tool("−", "Zoom out", "-, or Ctrl and the wheel", () => this.camera.zoom(1 / ZOOM)),
       tool("+", "Zoom in", "+, or Ctrl and the wheel", () => this.camera.zoom(ZOOM)),
-      tool("Fit", "Fit the whole graph", "0", () => this.camera.fit()),
+      tool("Fit", "Fit the whole graph", "0", () => this.fit()),
     );
     const bar = h("div", { class: "sw-graph-bar" }, this.caption, tools);
     this.element = h("section", { class: "sw-graph", "aria-label": "Graph" }, bar, this.paper);
@@ -104,7 +112,9 @@ class GraphPanel {
 
   update(): void {
     this.flow.read();
-    setLongText(this.caption, this.flow.caption());
+    const caption = this.flow.caption();
+    this.write(this.caption, caption);
+    setAttribute(this.caption, "title", plain(caption));
     if (!this.scene) this.resize();
     if (this.scene && !this.hasShownFailure) this.showFailure();
     if (this.chosen !== this.selection.current) this.follow();
@@ -118,90 +128,98 @@ class GraphPanel {
   private draw(): void {
     if (!this.scene) return;
     this.scene.update(this.found);
-    const needed = this.shape.cards.length >= MANY_NODES || !this.camera.seesAll;
     setAttribute(this.drawing, "data-pans", !this.camera.seesAll);
-    setVisible(this.overview.element, needed);
-    if (needed) this.overview.update(this.scene);
+    if (this.sheet?.hasMap) this.overview.update(this.scene);
   }
 
   private resize(): void {
     const width = this.paper.clientWidth;
-    if (width === 0 || width === this.width) return;
-    this.width = width;
+    const tab = this.element.closest("[data-sw-fill]");
+    const tabHeight = tab?.clientHeight ?? 0;
+    if (width === 0 || (width === this.room.width && tabHeight === this.tabHeight)) return;
+    if (tab) this.resizes.observe(tab);
+    const above = tab ? this.paper.getBoundingClientRect().top - tab.getBoundingClientRect().top + tab.scrollTop : 0;
+    this.tabHeight = tabHeight;
+    this.room = { width, height: Math.max(0, Math.floor(tabHeight - above - BELOW)) };
     this.layOut();
     if (this.chosen) this.scene?.reveal(this.anchor);
   }
 
   private layOut(): void {
-    if (this.width === 0) return;
+    if (this.room.width === 0) return;
     const { store, selection, flow, shape, camera, groups } = this;
-    const lettering = new Lettering(getComputedStyle(this.paper).fontFamily);
-    const { placed, height } = arrange(this.width, shape.cards.length, (direction) => {
-      this.layouts[direction] ??= place(shape, direction, cardWidth(store, lettering));
-      return this.layouts[direction];
-    });
+    this.sheet = paperFor(shape, this.room, this.isWhole, this.sheet);
+    const { placed, height, hasMap } = this.sheet;
     const before = this.scene;
     const hadFocus = this.drawing.matches(":focus-within");
     if (placed !== before?.placed) {
-      const fold = (group: Group) => this.fold(group);
+      const lettering = new Lettering(getComputedStyle(this.paper).fontFamily);
+      const fold = (group: Group, node?: number) => this.fold(group, node);
       this.scene = new Scene({ store, selection, flow, shape, placed, groups, lettering, fold }, camera);
       this.drawing.replaceChildren(this.scene.element);
     }
     setAttribute(this.drawing, "data-direction", placed.direction);
     setStyle(this.paper, "height", `${height}px`);
-    setText(this.foldAll, this.collapsed.length ? "Expand branches" : "Collapse branches");
-    camera.frame({ width: this.width, height }, placed, placed.boxes[shape.cardOf[this.anchor]]);
+    setVisible(this.overview.element, hasMap);
+    setText(this.foldAll, this.folded.length ? "Unfold all" : "Fold all");
+    camera.frame(this.sheet, placed.boxes[shape.cardOf[this.anchor]]);
     if (hadFocus && this.scene !== before) this.scene?.focus(this.anchor, before?.focused);
   }
 
-  private collapse(groups: Group[]): void {
-    this.collapsed = groups;
-    this.shape = shapeOf(this.store.topology, groups);
-    this.layouts = {};
+  /** Show everything. The paper grows if it must, so that the names stay readable. */
+  private fit(): void {
+    this.isWhole = true;
+    this.layOut();
+    this.camera.fit();
+  }
+
+  private setFolded(groups: Group[]): void {
+    this.folded = groups;
+    this.shape = shapeOf(this.store.topology, this.groups, groups);
+    this.sheet = undefined;
+    this.isWhole = false;
     this.layOut();
   }
 
   private foldOrUnfoldAll(): void {
-    // Unconnected parts of a graph are parallel too, but one card for everything says little.
-    const inner = this.groups.filter(({ nodes }) => nodes.length < this.shape.cardOf.length);
-    if (this.collapsed.length) this.collapse([]);
-    else this.collapse(inner.length ? inner : this.groups);
+    const { groups } = this;
+    // One card for everything says little, so that is the last choice.
+    const inner = groups.filter(({ nodes }) => nodes.length < this.shape.cardOf.length);
+    const choices = [foldedAtFirst(this.store.topology, groups), inner.filter(({ kind }) => kind === "part"), inner];
+    this.setFolded(this.folded.length ? [] : (choices.find(({ length }) => length) ?? groups));
   }
 
-  private fold(group: Group): void {
-    this.anchor = group.nodes[0];
-    this.collapse(this.groups.filter((each) => this.collapsed.includes(each) !== (each === group)));
-  }
-
-  /** Bring a node into view, also out of collapsed branches. */
-  private show(node: number): void {
+  private fold(group: Group, node = group.nodes[0]): void {
     this.anchor = node;
-    const others = this.collapsed.filter(({ nodes }) => !nodes.includes(node));
-    if (others.length < this.collapsed.length) this.collapse(others);
-    this.scene?.reveal(node);
+    this.setFolded(
+      this.folded.includes(group) ? this.folded.filter((each) => each !== group) : [...this.folded, group],
+    );
+    this.scene?.reveal(node).scrollIntoView({ block: "nearest" });
   }
 
-  /** Bring the first node that fails into view. The branches next to its own stay collapsed. */
+  /** Bring a node onto the paper, also out of folds, and return its card. The branches next to its own stay folded. */
+  private show(node: number): Element | undefined {
+    this.anchor = node;
+    if (this.shape.cards[this.shape.cardOf[node]].group)
+      this.setFolded(this.folded.flatMap((group) => without(group, node)));
+    return this.scene?.reveal(node);
+  }
+
+  /** Show the node at which the run has failed. While the run works, no card moves. */
   private showFailure(): void {
+    if (!this.store.over) return;
     const node = this.store.topology.nodes.findIndex((_, i) => this.store.node(i).state === "failed");
-    if (node < 0) return;
-    this.hasShownFailure = true;
-    if (this.collapsed.some(({ nodes }) => nodes.includes(node))) {
-      const heads = without(this.collapsed, node).map(({ nodes }) => nodes[0]);
-      this.groups = without(this.groups, node);
-      setVisible(this.foldAll, this.groups.length > 0);
-      this.collapse(this.groups.filter(({ nodes }) => heads.includes(nodes[0])));
-    }
-    this.show(node);
+    this.hasShownFailure = node >= 0;
+    if (node >= 0) this.show(node);
   }
 
-  /** Show what was chosen elsewhere, such as in a table. What was chosen in the drawing is in view already. */
+  /** Show what was chosen elsewhere, such as by a link. What was chosen in the drawing is in view already. */
   private follow(): void {
     this.chosen = this.selection.current;
     const node = this.store.topology.nodes.findIndex(({ name }) => name === this.selection.node);
     if (node < 0) return;
     if (this.drawing.matches(":focus-within")) this.anchor = node;
-    else this.show(node);
+    else this.show(node)?.scrollIntoView({ block: "nearest" });
   }
 
   private mark(found: number[], current: number | undefined): void {
@@ -211,7 +229,7 @@ class GraphPanel {
   }
 
   private open(node: number): void {
-    this.show(node);
+    this.show(node)?.scrollIntoView({ block: "nearest" });
     this.scene?.focus(node);
     this.selection.select({ kind: "node", name: this.store.topology.nodes[node].name });
   }
@@ -225,7 +243,7 @@ class GraphPanel {
     else if (key === "c" || key === "C") this.scene?.foldFocused();
     else if (key === "+" || key === "=") this.camera.zoom(ZOOM);
     else if (key === "-") this.camera.zoom(1 / ZOOM);
-    else if (key === "0") this.camera.fit();
+    else if (key === "0") this.fit();
     else if (key === "/") this.finder.focus();
     else if (key === "Escape" && this.selection.current) this.selection.select(null);
     else return false;

@@ -4,7 +4,7 @@
 import { markOf } from "./findings.js";
 import { clock, dated } from "./format.js";
 import { type Column, Decoder, type Port, portsOf, stateName } from "./frames.js";
-import { isSidePort } from "./graph/shape.js";
+import { isSidePort } from "./graph/layout/place.js";
 import type {
   AdviceRow,
   Checkpoint,

@@ -3,9 +3,11 @@
 import type { Selection } from "../selection.js";
 import type { Store } from "../store.js";
 import type { Flow } from "./flow.js";
+import type { Group } from "./groups.js";
+import type { Box } from "./layout/blocks.js";
+import type { Placed } from "./layout/place.js";
 import type { Lettering } from "./lettering.js";
-import type { Box, Placed } from "./place.js";
-import type { Group, Shape } from "./shape.js";
+import type { Shape } from "./shape.js";
 
 export interface Setting {
   store: Store;
@@ -15,8 +17,8 @@ export interface Setting {
   placed: Placed;
   groups: Group[];
   lettering: Lettering;
-  /** Collapse a group, or expand it if it is collapsed. */
-  fold(group: Group): void;
+  /** Fold a group, or unfold it if it is folded. `node` stays in view. */
+  fold(group: Group, node?: number): void;
 }
 
 export interface Figure {
@@ -25,6 +27,8 @@ export interface Figure {
   name: string;
   /** What must be in view for the figure to be seen. */
   box: Box;
+  /** All that it covers, if that is more. */
+  bounds?: Box;
   press(): void;
   /** Return the text for hovering, which is only made when somebody hovers. */
   hint(): string;

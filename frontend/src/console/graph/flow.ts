@@ -2,8 +2,10 @@
 
 import { count, counted, inSpan, rate } from "../format.js";
 import { nodeOf } from "../layout.js";
+import { joined, type Words } from "../names.js";
 import { speedText } from "../signals/speed.js";
 import type { Store } from "../store.js";
+import { endsOf } from "./groups.js";
 
 /** How much busier an edge must be to take the mark over. Without this the mark would jump along a chain. */
 const CLEARLY = 1.15;
@@ -14,6 +16,8 @@ export class Flow {
   busiest = -1;
   /** The edge on which items wait for the bottleneck; -1 if there is none. */
   slow = -1;
+  /** The two ends of that edge. */
+  slowNodes: number[] = [];
   /** What the edge that carries most carries. */
   most = 0;
   /** The items of the last step by edge; null if no step is shown. */
@@ -21,11 +25,14 @@ export class Flow {
   /** The nodes on the way of that step, each with the number of edges that lead to it. */
   way = new Map<string, number>();
   private totals = false;
-  private readonly senders: number[];
+  private readonly ends: number[][];
+  /** By edge: the index of the port that it leaves; -1 if the run tells of none. */
+  readonly senders: number[];
 
   constructor(private readonly store: Store) {
     const { edges } = store.topology;
     const outputs = new Map(store.ports.flatMap(({ label, way }, i) => (way === "out" ? [[label, i] as const] : [])));
+    this.ends = endsOf(store.topology);
     this.names = edges.map(({ source, target }) => `${source} -> ${target}`);
     this.senders = edges.map(({ source }) => outputs.get(source) ?? -1);
   }
@@ -36,6 +43,7 @@ export class Flow {
     const amounts = this.names.map((_, edge) => this.onEdge(edge));
     this.most = Math.max(0, ...amounts);
     this.slow = this.names.indexOf(store.summary.slow_edge ?? "");
+    this.slowNodes = this.ends[this.slow] ?? [];
     if (this.most === 0 || store.summary.slowest || this.slow >= 0) this.busiest = -1;
     else if (this.totals || this.most > CLEARLY * (amounts[this.busiest] ?? 0))
       this.busiest = amounts.indexOf(this.most);
@@ -49,6 +57,11 @@ export class Flow {
 
   onEdge(edge: number): number {
     return this.senders[edge] < 0 ? 0 : this.amount([this.senders[edge]]);
+  }
+
+  /** Return how many items the step that is shown has moved along an edge. */
+  stepped(edge: number): number {
+    return this.step?.[this.names[edge]] ?? 0;
   }
 
   amount(ports: number[]): number {
@@ -65,16 +78,27 @@ export class Flow {
     return this.totals ? counted(amount, "item") : inSpan(amount).join(" items/");
   }
 
-  caption(): string {
-    if (this.store.summary.shards?.standby) return "Only the coordinator has the numbers of the run.";
+  caption(): Words {
+    const { summary, topology } = this.store;
+    const between = (edge: number) =>
+      joined(
+        this.ends[edge].map((node) => ({ node: topology.nodes[node].name })),
+        " → ",
+      );
+    if (summary.shards?.standby) return "Only the coordinator has the numbers of the run.";
+    if (this.step && !this.way.size) return "The step moved nothing.";
     if (this.step)
-      return this.way.size ? `The step went through ${[...this.way.keys()].join(", ")}` : "The step moved nothing.";
-    if (this.store.summary.slowest) return `Bottleneck: ${this.store.summary.slowest}`;
-    if (this.slow >= 0)
-      return `Bottleneck: the exchange between shards, ${this.names[this.slow].replace(" -> ", " → ")}`;
+      return [
+        "The step went through ",
+        ...joined(
+          [...this.way.keys()].map((node) => ({ node })),
+          ", ",
+        ),
+      ];
+    if (summary.slowest) return ["Bottleneck: ", { node: summary.slowest }];
+    if (this.slow >= 0) return ["Bottleneck: the exchange between shards, ", ...between(this.slow)];
     if (this.busiest < 0) return this.totals ? "No item has moved." : "No items flow now.";
-    const { source, target } = this.store.topology.edges[this.busiest];
-    return `Busiest edge: ${nodeOf(source)} → ${nodeOf(target)}, ${this.long(this.onEdge(this.busiest))}`;
+    return ["Busiest edge: ", ...between(this.busiest), `, ${this.long(this.onEdge(this.busiest))}`];
   }
 
   private wayOf(step: Record<string, number>): Map<string, number> {

@@ -1,7 +1,7 @@
 // Pan by dragging and zoom by Ctrl and the wheel. The wheel alone belongs to the notebook.
 
 import type { Camera } from "./camera.js";
-import type { Point } from "./place.js";
+import type { Point } from "./layout/blocks.js";
 
 /** Pixels that the pointer may move during a click. */
 const SHAKE = 4;

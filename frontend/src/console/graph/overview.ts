@@ -2,12 +2,9 @@
 
 import { h, setAttribute, svg } from "../dom.js";
 import type { Camera } from "./camera.js";
-import type { Placed } from "./place.js";
+import type { Placed } from "./layout/place.js";
+import { MAP_WIDTH } from "./paper.js";
 import type { Scene } from "./scene.js";
-
-const WIDTH = 150;
-const HEIGHT = 110;
-const THINNEST = 32;
 
 export class Overview {
   private readonly cards = svg("path", { class: "sw-map-cards" });
@@ -17,7 +14,7 @@ export class Overview {
   private readonly frame = svg("rect", { class: "sw-map-frame" });
   private readonly map = svg(
     "svg",
-    { preserveAspectRatio: "none" },
+    { preserveAspectRatio: "none", width: "100%", height: "100%" },
     this.cards,
     this.frame,
     this.marked,
@@ -29,6 +26,7 @@ export class Overview {
   private outlines: string[] = [];
 
   constructor(private readonly camera: Camera) {
+    this.element.style.width = `${MAP_WIDTH}px`;
     this.element.addEventListener("pointerdown", (event) => {
       this.element.setPointerCapture(event.pointerId);
       this.steer(event);
@@ -58,9 +56,6 @@ export class Overview {
   private begin(placed: Placed): void {
     this.placed = placed;
     this.outlines = placed.boxes.map(({ x, y, width, height }) => `M${x} ${y}h${width}v${height}h${-width}z`);
-    const scale = Math.min(WIDTH / placed.width, HEIGHT / placed.height);
-    for (const side of ["width", "height"] as const)
-      setAttribute(this.map, side, Math.max(THINNEST, placed[side] * scale));
     setAttribute(this.map, "viewBox", `0 0 ${placed.width} ${placed.height}`);
     setAttribute(this.cards, "d", this.outlines.join(""));
   }

@@ -2,9 +2,12 @@
 
 import { setAttribute, setText, svg } from "../dom.js";
 import type { Camera } from "./camera.js";
-import { type CardFigure, cardFigure, foldHandle } from "./cards.js";
+import { type CardFigure, cardFigure } from "./cards.js";
 import type { Figure, Setting } from "./figure.js";
-import { centre, overlap, type Placed } from "./place.js";
+import { foldHandle, partFrame } from "./folds.js";
+import { centre, overlap } from "./geometry.js";
+import { kept } from "./layout/blocks.js";
+import type { Placed } from "./layout/place.js";
 import { portFigure, wireFigure } from "./wires.js";
 
 /** Below this scale texts cannot be read, and are left out. */
@@ -30,23 +33,53 @@ export class Scene {
     this.placed = placed;
     this.cards = shape.cards.map((_, i) => cardFigure(setting, i));
     this.wires = shape.wires.map((_, i) => wireFigure(setting, i));
-    for (const socket of placed.sockets.toSorted((a, b) => a.wires[0] - b.wires[0])) {
-      const card = this.cards[socket.card];
-      const port = portFigure(setting, socket);
-      const link = (inner: Figure, outer: Figure) =>
-        this.links.push(socket.way === "out" ? [inner, outer] : [outer, inner]);
-      for (const wire of socket.wires) link(port ?? card, this.wires[wire]);
-      if (!port) continue;
-      link(card, port);
-      this.ports.push(port);
-    }
-    for (const figure of this.figures) this.add(figure);
+    this.linkThroughPorts();
+    const handles = new Map<number, SVGGElement>();
     for (const group of groups) {
+      const frame = placed.frames.get(group);
       const card = shape.cardOf[group.nodes[0]];
-      if (!shape.cards[card].group) this.element.append(foldHandle(group, placed.boxes[card], fold));
+      if (frame) this.element.append(partFrame(group, frame, fold));
+      else if (!shape.cards[card].group) handles.set(card, foldHandle(group, placed.boxes[card], fold));
+    }
+    const wires = (asTags: boolean) => this.wires.filter((_, i) => shape.wires[i].isTag === asTags);
+    for (const figure of [...wires(false), ...this.cards, ...wires(true), ...this.ports]) this.add(figure);
+    this.element.append(...handles.values());
+    for (const [i, { element }] of this.cards.entries()) {
+      element.addEventListener("pointerenter", () => this.light(i));
+      element.addEventListener("pointerleave", () => this.light(-1));
     }
     this.focused = this.cards[0];
     this.focused.element.setAttribute("tabindex", "0");
+  }
+
+  /** Make the ports, and link cards and wires. A folded card and a tag have no ports. */
+  private linkThroughPorts(): void {
+    const { shape, placed } = this.setting;
+    const ports = new Map<string, Figure>();
+    shape.wires.forEach(({ from, to, out, into }, wire) => {
+      const end = (card: number, port: string | null, way: "in" | "out") => {
+        const { nodes, group } = shape.cards[card];
+        const at = placed.ways[wire].at(way === "out" ? 0 : -1);
+        if (group || port === null || !at) return [];
+        return [kept(ports, `${card} ${way} ${port}`, () => portFigure(this.setting, nodes[0], port, way, at))];
+      };
+      const passed = [
+        this.cards[from],
+        ...end(from, out, "out"),
+        this.wires[wire],
+        ...end(to, into, "in"),
+        this.cards[to],
+      ];
+      for (let i = 1; i < passed.length; i += 1) this.links.push([passed[i - 1], passed[i]]);
+    });
+    this.ports.push(...ports.values());
+  }
+
+  /** Light the wires and tags of a card up, so that the eye can follow them. */
+  private light(card: number): void {
+    setAttribute(this.element, "data-lit", card >= 0);
+    for (const [i, { from, to }] of this.setting.shape.wires.entries())
+      setAttribute(this.wires[i].element, "data-lit", from === card || to === card);
   }
 
   private get figures(): Figure[] {
@@ -58,16 +91,15 @@ export class Scene {
     const { view, scale } = this.camera;
     const near = scale >= FAR;
     // A browser paints what is out of view too, and that costs more than all the rest.
-    const isSeen = (figure: Figure, box = figure.box) => {
-      const seen = figure === this.focused || overlap(view, box);
+    const isSeen = (figure: Figure) => {
+      const seen = figure === this.focused || overlap(view, figure.bounds ?? figure.box);
       setAttribute(figure.element, "data-away", !seen);
       return seen;
     };
     setAttribute(this.element, "transform", `scale(${scale}) translate(${-view.x} ${-view.y})`);
     setAttribute(this.element, "data-far", !near);
     setAttribute(this.element, "data-stepped", flow.way.size > 0);
-    for (const [i, wire] of this.wires.entries()) if (isSeen(wire, this.placed.routes[i].bounds)) wire.update(near);
-    for (const port of this.ports) if (isSeen(port)) port.update(near);
+    for (const figure of [...this.wires, ...this.ports]) if (isSeen(figure)) figure.update(near);
     this.marked = this.cards.map((card, i) => {
       const { nodes } = shape.cards[i];
       const isFound = nodes.some((node) => found.has(node));
@@ -77,8 +109,11 @@ export class Scene {
     });
   }
 
-  reveal(node: number): void {
-    this.camera.reveal(this.cards[this.setting.shape.cardOf[node]].box);
+  /** Bring the card of a node onto the paper, and return its element. */
+  reveal(node: number): Element {
+    const { box, element } = this.cards[this.setting.shape.cardOf[node]];
+    this.camera.reveal(box);
+    return element;
   }
 
   /** Focus the figure that is `like` one of an earlier layout, or else the card of `node`. */
@@ -105,14 +140,18 @@ export class Scene {
     if (!next) return;
     this.camera.reveal(next.box);
     next.element.focus({ preventScroll: true });
+    next.element.scrollIntoView({ block: "nearest" });
   }
 
-  /** Collapse the smallest group around the focused node, or expand the focused group. */
+  /** Unfold the focused card, or fold the part of the focused node, or else the smallest group around it. */
   foldFocused(): void {
     const { shape, groups, fold } = this.setting;
     const card = shape.cards.find((_, i) => this.cards[i] === this.focused);
     if (!card) return;
-    const group = card.group ?? groups.findLast(({ nodes }) => nodes.includes(card.nodes[0]));
+    const group =
+      card.group ??
+      groups.find((each) => each === card.frames.at(-1)) ??
+      groups.findLast(({ nodes }) => nodes.includes(card.nodes[0]));
     if (group) fold(group);
   }
 

@@ -1,74 +1,138 @@
-// Wires, which are heavier the more they carry, and the ports at their ends.
+// Wires, which are heavier the more they carry; the tags that stand for some; and the ports at their ends.
 
 import { setAttribute, setText, svg } from "../dom.js";
 import { count, counted, shortCount } from "../format.js";
 import { sum } from "../frames.js";
 import { nodeOf } from "../layout.js";
 import type { Figure, Setting } from "./figure.js";
+import { around } from "./geometry.js";
+import type { Point } from "./layout/blocks.js";
+import { curveOf } from "./layout/curves.js";
+import { COUNT_WIDTH, isSidePort } from "./layout/place.js";
+import { ROOMY, TAG_HEIGHT } from "./layout/sizes.js";
 import { NOTE } from "./lettering.js";
-import type { Direction, Point, Socket } from "./place.js";
-import { isSidePort } from "./shape.js";
 
 const HOP = 220; // milliseconds in which the item of a step travels along one edge
+const ARROW_WIDTH = 11; // in a tag
 
 const near = ({ x, y }: Point) => ({ x: x - 12, y: y - 12, width: 24, height: 24 });
+const total = (edges: number[], of: (edge: number) => number | undefined) => sum(edges.map((edge) => of(edge) ?? 0));
 
-export function wireFigure({ store, selection, flow, shape, placed, fold }: Setting, index: number): Figure {
-  const { edges, out, from, to } = shape.wires[index];
-  const { path, arrow, middle } = placed.routes[index];
+/** What differs between a line and a tag. */
+type Body = Pick<Figure, "box" | "bounds" | "update">;
+
+export function wireFigure(setting: Setting, index: number): Figure {
+  const { store, selection, flow, shape, fold } = setting;
+  const { edges, out, from, to, isTag } = shape.wires[index];
   const bundle = edges.length > 1 ? (shape.cards[to].group ?? shape.cards[from].group) : null;
   const name = flow.names[edges[0]];
   const what = name.replace(" -> ", " → ") + (bundle ? ` and ${edges.length - 1} more` : "");
-  const line = svg("path", { class: "sw-line", d: path });
-  const beside =
-    placed.direction === "down"
-      ? { x: middle.x - 7, y: middle.y + 3, "text-anchor": "end" }
-      : { x: middle.x + 2, y: middle.y - 8, "text-anchor": "middle" };
-  const tag = svg("text", { class: "sw-queued", ...beside });
-  const element = svg(
-    "g",
-    { class: "sw-edge", "data-kind": isSidePort(out) ? out : "usual" },
-    svg("path", { class: "sw-reach", d: path }),
-    line,
-    svg("path", { class: "sw-arrow", d: arrow }),
-    tag,
-  );
-  const total = (of: (edge: number) => number | undefined) => sum(edges.map((edge) => of(edge) ?? 0));
-  const amount = () => total((edge) => flow.onEdge(edge));
-  const waiting = () => total((edge) => store.last?.queued[edge]);
+  const element = svg("g", { class: "sw-edge", "data-kind": isSidePort(out) ? out : "usual", "data-tag": isTag });
+  const body = (isTag ? tag : line)(setting, index, element);
+  return {
+    ...body,
+    element,
+    name,
+    press: () => (bundle ? fold(bundle) : selection.toggle({ kind: "edge", name })),
+    hint() {
+      const speed = flow.long(total(edges, (edge) => flow.onEdge(edge)));
+      const waiting = counted(
+        total(edges, (edge) => store.last?.queued[edge]),
+        "item",
+      );
+      return `${what}: ${speed}; ${waiting} waiting, room for ${count(total(edges, (edge) => store.capacity(edge)))}`;
+    },
+    update(numbers) {
+      setAttribute(element, "data-busiest", !flow.step && edges.includes(flow.busiest));
+      setAttribute(element, "data-level", !flow.step && edges.includes(flow.slow) ? "high" : "ok");
+      setAttribute(
+        element,
+        "data-step",
+        edges.some((edge) => flow.stepped(edge)),
+      );
+      if (!bundle) setAttribute(element, "aria-pressed", String(selection.is("edge", name)));
+      body.update(numbers);
+    },
+  };
+}
+
+function line({ store, flow, shape, placed, lettering }: Setting, index: number, element: SVGGElement): Body {
+  const { edges, to } = shape.wires[index];
+  const way = placed.ways[index];
+  const label = placed.labels[index];
+  const { x, y } = way[way.length - 1];
+  const { line: d, arrow } = curveOf(way, placed.direction);
+  const stroke = svg("path", { class: "sw-line", d });
+  element.append(svg("path", { class: "sw-reach", d }), stroke, svg("path", { class: "sw-arrow", d: arrow }));
+
+  // Wires that end at the same place have one label and one count, which the first of them writes.
+  const merged = shape.wires.filter((wire, i) => wire.to === to && !wire.isTag && placed.labels[i] === label);
+  const all = merged[0] === shape.wires[index] ? merged.flatMap((wire) => wire.edges) : [];
+  const isDown = placed.direction === "down";
+  const isRoomy = !isDown && placed.style === ROOMY;
+  const before = (down: number) => ({ x: x - 6, y: y + down, "text-anchor": "end" });
+  const freeSide = before(label ? 15 : -7);
+  const queued = svg("text", { class: "sw-queued", ...(isDown ? before(-3) : freeSide) });
+  if (all.length) element.append(queued);
+  if (all.length && label)
+    element.append(svg("text", { class: "sw-port", ...(isDown ? { x: x + 7, y: y - 3 } : before(-7)) }, label));
+  const text = () => {
+    const stepped = total(all, (edge) => flow.stepped(edge));
+    const waiting = total(all, (edge) => store.last?.queued[edge]);
+    if (stepped) return `+${shortCount(stepped)}`;
+    if (isRoomy && !flow.step && merged.length === 1 && all.includes(flow.busiest)) return "busiest";
+    return waiting ? shortCount(waiting) : "";
+  };
   let step = flow.step;
   let weight = 0;
   return {
-    element,
-    name,
-    box: near(middle),
-    press: () => (bundle ? fold(bundle) : selection.toggle({ kind: "edge", name })),
-    hint: () =>
-      `${what}: ${flow.long(amount())}; ${counted(waiting(), "item")} waiting, room for ${count(total((edge) => store.capacity(edge)))}`,
+    box: near({ x, y }),
+    bounds: around(way),
     update(numbers) {
-      const stepped = total((edge) => flow.step?.[flow.names[edge]]);
-      const busiest = !flow.step && edges.includes(flow.busiest);
-      const wanted = 1 + 2.5 * Math.sqrt(Math.min(1, amount() / (flow.most || 1)));
-      if (Math.abs(wanted - weight) > 0.4) weight = wanted; // smaller changes would make lines flicker
-      setAttribute(line, "stroke-width", weight);
-      setAttribute(element, "data-busiest", busiest);
-      setAttribute(element, "data-level", !flow.step && edges.includes(flow.slow) ? "high" : "ok");
-      setAttribute(element, "data-step", stepped > 0);
-      if (!bundle) setAttribute(element, "aria-pressed", String(selection.is("edge", name)));
-      if (numbers) {
-        setText(tag, tagText(stepped, busiest, waiting()));
-        if (stepped && step !== flow.step)
-          travel(element, path, flow.way.get(nodeOf(store.topology.edges[edges[0]].source)) ?? 0);
-      }
+      const wanted = 1 + 1.75 * Math.sqrt(Math.min(1, total(edges, (edge) => flow.onEdge(edge)) / (flow.most || 1)));
+      if (Math.abs(wanted - weight) > 0.3) weight = wanted; // smaller changes would make lines flicker
+      setAttribute(stroke, "stroke-width", weight);
+      if (numbers) lettering.write(queued, text(), NOTE, isRoomy ? COUNT_WIDTH + 10 : COUNT_WIDTH - 2);
+      if (numbers && step !== flow.step && edges.some((edge) => flow.stepped(edge)))
+        travel(element, d, flow.way.get(nodeOf(store.topology.edges[edges[0]].source)) ?? 0);
       step = flow.step;
     },
   };
 }
 
-function tagText(stepped: number, isBusiest: boolean, queued: number): string {
-  if (stepped) return `+${shortCount(stepped)}`;
-  if (isBusiest) return "busiest";
-  return queued ? shortCount(queued) : "";
+/** A line at the foot of the sender's card, with the name of the target and the number of items so far. */
+function tag({ store, flow, shape, placed, lettering }: Setting, index: number, element: SVGGElement): Body {
+  const { edges, from, to } = shape.wires[index];
+  const { padding } = placed.style;
+  const { x, y, width, height } = placed.boxes[from];
+  const fromFoot = shape.wires.slice(index).filter((wire) => wire.isTag && wire.from === from).length;
+  const box = { x, y: y + height - TAG_HEIGHT * fromFoot, width, height: TAG_HEIGHT };
+  const target = svg("text", { class: "sw-port", x: padding + ARROW_WIDTH, y: 11.5 });
+  const items = svg("text", { class: "sw-sent", x: width - padding, y: 11.5, "text-anchor": "end" });
+  const ports = [...new Set(edges.map((edge) => flow.senders[edge]))].filter((port) => port >= 0);
+  element.setAttribute("transform", `translate(${box.x} ${box.y})`);
+  element.append(
+    svg("rect", { class: "sw-tag-reach", width, height: TAG_HEIGHT, rx: 4 }),
+    svg("path", { class: "sw-tag-rule", d: `M0 -0.5h${width}` }),
+    svg("path", { class: "sw-tag-arrow", d: `M${padding + 0.5} 3v5.5h7m-3 -3l3 3l-3 3` }),
+    target,
+    items,
+  );
+  return {
+    box,
+    update(numbers) {
+      if (!numbers) return;
+      const sent = store.total(ports);
+      const text = sent ? shortCount(sent) : "";
+      setText(items, text);
+      lettering.write(
+        target,
+        shape.cards[to].name,
+        NOTE,
+        width - 2 * padding - ARROW_WIDTH - 3 - lettering.width(text, NOTE),
+      );
+    },
+  };
 }
 
 function travel(wire: SVGGElement, path: string, hops: number): void {
@@ -79,38 +143,27 @@ function travel(wire: SVGGElement, path: string, hops: number): void {
   motion.onfinish = () => dot.remove();
 }
 
-/** Return the figure of a port; null where wires of collapsed branches meet, because that is no single port. */
-export function portFigure({ store, selection, shape, placed, lettering }: Setting, socket: Socket): Figure | null {
-  const { nodes, group } = shape.cards[socket.card];
-  const { port, way, x, y } = socket;
-  if (group || port === null) return null;
-  const name = `${store.topology.nodes[nodes[0]].name}.${port}`;
-  const index =
-    store.portsOfNode[nodes[0]].find((i) => store.ports[i].name === port && store.ports[i].way === way) ?? -1;
-  const beside = placeOfName(socket, placed.direction);
-  const room = placed.direction === "down" ? 38 : 46;
+export function portFigure(
+  { store, selection }: Setting,
+  node: number,
+  port: string,
+  way: "in" | "out",
+  at: Point,
+): Figure {
+  const name = `${store.topology.nodes[node].name}.${port}`;
+  const index = store.portsOfNode[node].find((i) => store.ports[i].name === port && store.ports[i].way === way) ?? -1;
   const element = svg(
     "g",
-    { class: "sw-socket", transform: `translate(${x} ${y})` },
-    svg("circle", { class: "sw-dot", r: 3.5 }),
-    svg("circle", { class: "sw-halo", r: 8 }),
-    port !== way && svg("text", { class: "sw-port", ...beside }, lettering.fitted(port, NOTE, room)),
+    { class: "sw-socket", "data-way": way, transform: `translate(${at.x} ${at.y})` },
+    svg("circle", { class: "sw-dot", r: 2.5 }),
+    svg("circle", { class: "sw-halo", r: 6 }),
   );
   return {
     element,
     name,
-    box: near(socket),
+    box: near(at),
     press: () => selection.toggle({ kind: "port", name }),
     hint: () => `${name}: ${counted(store.last?.items[index] ?? 0, "item")}`,
     update: () => setAttribute(element, "aria-pressed", String(selection.is("port", name))),
   };
-}
-
-/** Where the name of a port stands, in pixels from its dot. */
-function placeOfName({ port, way }: Socket, direction: Direction) {
-  if (direction === "down") {
-    return { x: 6, y: way === "out" ? 12 : -5 };
-  }
-  if (way === "in") return { x: -6, y: -6, "text-anchor": "end" };
-  return { x: 6, y: isSidePort(port) ? 4 : -4 };
 }
