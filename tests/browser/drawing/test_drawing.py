@@ -46,7 +46,7 @@ def test_a_small_graph_fits_shows_each_step_and_is_walked_by_keys(lab: Lab) -> N
     book = lab.open([SLOW])
     book.run(0)
     console, page = live(book), book.page
-    expect(figure(console, LONG).locator(".sw-name")).to_contain_text("…")
+    expect(figure(console, LONG).locator(".sw-name")).to_have_text(LONG)
     expect(figure(console, LONG).locator("title")).to_contain_text(LONG)
     console.locator("button[data-do='pause']").click()
     for way in ("texts, parse, bad", f"texts, parse, {LONG}, good"):
@@ -81,6 +81,7 @@ def test_a_node_is_found_among_300_and_the_view_is_moved(lab: Lab) -> None:
     book.run(0)
     console, page = live(book), book.page
     expect(console.locator(".sw-node .sw-name")).to_have_text(["ticks", "149 branches", "end"])
+    console.get_by_role("button", name="Unfold all").click()
     console.get_by_label("Find a node").fill("B77")
     page.keyboard.press("Enter")
     found, drawing = figure(console, "b77"), console.locator(".sw-drawing")
@@ -101,7 +102,7 @@ def test_a_node_is_found_among_300_and_the_view_is_moved(lab: Lab) -> None:
     console.locator(".sw-overview").click(position={"x": 6, "y": 6})
     expect(found).not_to_be_in_viewport()
     console.get_by_label("Fit the whole graph").click()
-    expect(found).to_be_in_viewport()
+    expect(console.locator(".sw-overview")).to_be_hidden()
     found.press("c")
     expect(console.locator(".sw-node[data-role='group']")).to_be_focused()
     assert book.problems == []

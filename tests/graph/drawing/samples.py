@@ -60,20 +60,27 @@ def fan():
     return sw.Graph("fan", _rows("rows") >> route, *branches)
 
 
+def _cleaning(region):
+    parse = sw.Part("parse", sw.Map(f"{region}_decode", dict) >> sw.Map(f"{region}_types", dict))
+    return sw.Part(f"clean_{region}", parse >> sw.Filter(f"{region}_valid", bool))
+
+
 def regions():
-    """Two copies of a part that has a part inside."""
-    parse = sw.Part("parse", sw.Map("decode", dict) >> sw.Map("types", dict))
-    clean = sw.Part("clean", parse >> sw.Filter("valid", bool))
-    eu, us = clean.copy("eu"), clean.copy("us")
+    """Two parts, each with a part inside."""
+    eu, us = _cleaning("eu"), _cleaning("us")
     total, dead = sw.Map("total", dict), sw.Count("dead_letters")
     sides = [part.error >> dead for part in (eu, us)]
-    return sw.Graph("regions", _rows("eu_orders") >> eu >> total, _rows("us_orders") >> us >> total >> sw.Count("end"), *sides)
+    return sw.Graph(
+        "regions", _rows("eu_orders") >> eu >> total, _rows("us_orders") >> us >> total >> sw.Count("end"), *sides
+    )
 
 
 def detour():
     """Items leave a part and enter it again."""
     ask, note = sw.Map("ask", dict), sw.Map("note", dict)
-    return sw.Graph("detour", sw.Part("client", _rows("rows") >> ask, note >> sw.Count("end")), ask >> sw.Map("api", dict) >> note)
+    return sw.Graph(
+        "detour", sw.Part("client", _rows("rows") >> ask, note >> sw.Count("end")), ask >> sw.Map("api", dict) >> note
+    )
 
 
 def plant():

@@ -8,9 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from streamweave_lab.graph.drawing import svg as drawing
+from streamweave_lab.graph.drawing.layout.sizes import text_width
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
-from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, draw_html_image, draw_svg, text_width
+from streamweave_lab.graph.drawing.svg import COLOURS, GraphLook, NodeLook, draw_html_image, draw_svg
+from tests.graph.drawing import samples
 from tests.messages import mentions
 
 SVG = "{http://www.w3.org/2000/svg}"
@@ -43,7 +44,7 @@ def strokes(document: str, edge: str) -> list[dict[str, str]]:
         for g in ElementTree.fromstring(document).iter(f"{SVG}g")
         if getattr(g.find(f"{SVG}title"), "text", "") == edge
     )
-    return [dict(path.attrib) for path in group.iter(f"{SVG}path") if "stroke" in path.attrib]
+    return [dict(path.attrib) for path in group.iter(f"{SVG}path") if path.get("fill") == "none"]
 
 
 def test_every_node_is_drawn_with_name_and_kind_and_every_unusual_port_with_its_label(flights):
@@ -53,12 +54,12 @@ def test_every_node_is_drawn_with_name_and_kind_and_every_unusual_port_with_its_
     ]
 
 
-def test_a_port_with_several_edges_is_labelled_once(shape):
+def test_the_ports_of_an_edge_are_named_at_its_end(shape):
     fan = shape(
         "g", {"a": "Route step", "b": "Keep sink", "c": "Keep sink", "j": "Join sink"},
         "a.even b.in", "a.even c.in", "a.odd j.left", "a.even j.left",
     )  # fmt: skip
-    assert sorted(texts(draw_svg(fan))[8:]) == ["even", "left", "odd"]
+    assert sorted(texts(draw_svg(fan))[8:]) == ["even", "even", "even → left", "odd → left"]
 
 
 def test_the_drawing_says_in_words_what_it_shows(flights):
@@ -69,14 +70,13 @@ def test_the_drawing_says_in_words_what_it_shows(flights):
     assert mentions(titles(draw_svg(flights)), "a source is described")
 
 
-def test_errors_are_dashed_and_late_items_dotted_besides_their_colour(flights):
+def test_errors_are_dashed_and_late_items_dotted(flights):
     document = draw_svg(flights)
     (usual,) = strokes(document, "parse.out to delays.in")
     (error,) = strokes(document, "parse.error to spill.in")
     (late,) = strokes(document, "delays.late to spill.in")
     assert "stroke-dasharray" not in usual
     assert error["stroke-dasharray"] != late["stroke-dasharray"]
-    assert len({usual["stroke"], error["stroke"], late["stroke"]}) == 3
 
 
 def test_roles_differ_in_shape(shape):
@@ -103,7 +103,7 @@ def test_no_name_kind_or_caption_can_break_out_of_the_drawing(name, kind, captio
     nodes = (NodeShape(name, kind, "source"), NodeShape(other, kind, "sink"))
     graph = GraphShape(name, nodes, (EdgeShape(f"{name}.x", f"{other}.in"),))
     looks = {(f"{name}.x", f"{other}.in"): caption}
-    document = draw_svg(graph, GraphLook({name: NodeLook("ok", caption)}, looks))
+    document = draw_svg(graph, GraphLook({name: NodeLook(None, caption)}, looks))
     tags = {element.tag.removeprefix(SVG) for element in ElementTree.fromstring(document).iter()}
     assert tags <= {"svg", "title", "g", "path", "text", "rect"}
 
@@ -112,19 +112,19 @@ def test_hostile_strings_are_shown_as_they_are():
     evil = '<script>alert("1")</script>'
     document = draw_svg(GraphShape("g", (NodeShape("a", evil, "source"),), ()))
     assert "<script" not in document
-    assert texts(document) == ["a", '<script>alert…1")</script>']
+    assert re.fullmatch("<script>.*/script>", texts(document)[1])
     assert 'alt="Graph &lt;b&gt;&quot;' in draw_html_image(GraphShape('<b>"', (), ()))
 
 
-def test_there_are_no_ids_styles_scripts_or_addresses_to_collide_or_leak(flights):
+def test_there_are_no_ids_style_sheets_scripts_or_addresses_to_collide_or_leak(flights):
     document = draw_svg(flights)
-    assert not re.search(r"\b(id|class|style|href|on\w+)=|<style|<script|<image|url\(", document)
+    assert not re.search(r"\b(id|class|href|on\w+)=|<style|<script|<image|url\(", document)
 
 
-def test_a_long_name_loses_its_middle_and_keeps_it_for_readers(shape):
+def test_a_long_name_is_broken_into_lines(shape):
     name = "the_first_of_all_departures_of_the_year_2013"
     document = draw_svg(shape("g", {name: "K source"}))
-    assert texts(document)[0] == "the_first_of_…e_year_2013"[:13] + "…" + name[-12:]
+    assert texts(document) == ["the_first_of_all_", "departures_of_the_", "year_2013", "K"]
     assert mentions(titles(document), "a source without types", name=name)
 
 
@@ -136,16 +136,21 @@ def test_the_image_carries_the_drawing_and_its_description(flights):
     assert 'alt="Graph flights, 5 nodes, 5 edges: departures to parse' in html
 
 
-def test_states_give_nodes_a_tone_a_shape_and_a_caption(flights):
+def test_trouble_has_a_colour_and_a_caption(flights):
     looks = {
-        "departures": NodeLook("ok", "83 items"),
+        "departures": NodeLook(None, "83 items"),
         "parse": NodeLook("marked", "bottleneck"),
         "board": NodeLook("failed", "failed"),
     }
     document = draw_svg(flights, GraphLook(looks))
     assert {"83 items", "bottleneck", "failed"} <= set(texts(document))
-    signs = [path for path in ElementTree.fromstring(document).iter(f"{SVG}path") if path.get("stroke") == "#fff"]
-    assert len({path.get("d", "").split("m", 1)[1] for path in signs}) == 2
+    for rim in (COLOURS["marked rim"][0], COLOURS["failed rim"][0]):
+        assert (document.count(f'stroke="{rim}"'), draw_svg(flights).count(rim)) == (1, 0)
+
+
+def test_parts_have_frames_and_edges_to_a_shared_sink_for_errors_are_tags():
+    assert texts(samples.detour().svg()).count("client") == 2
+    assert texts(samples.regions().svg()).count("dead_letters") == 1 + 6
 
 
 def test_an_edge_shows_its_caption(flights):
@@ -164,22 +169,12 @@ def contrast(one: str, other: str) -> float:
     return (light + 0.05) / (dark + 0.05)
 
 
-FILLS = [*drawing._ROLE_COLOURS.values(), *drawing._TONE_COLOURS.values()]
-
-
-LABELS = [*drawing._SPECIAL_LABELS.values(), drawing._LABEL_COLOUR]
-LINES = [*(colour for colour, _ in drawing._SPECIAL_LINES.values()), drawing._LINE_COLOUR]
-
-
-@pytest.mark.parametrize("fill", [*(fill for fill, _ in FILLS), *LABELS])
-def test_text_is_readable_on_what_it_stands_on(fill):
-    assert contrast("#ffffff", fill) >= 4.5
-
-
-@pytest.mark.parametrize("ground", ["#ffffff", "#111111"])
-@pytest.mark.parametrize("line", [*(outline for _, outline in FILLS), *LINES])
-def test_lines_are_visible_on_light_and_on_dark_ground(line, ground):
-    assert contrast(line, ground) >= 3.0
+@pytest.mark.parametrize("theme", [0, 1], ids=["light", "dark"])
+def test_texts_and_wires_stand_out_from_what_they_lie_on(theme):
+    colours = {name: pair[theme] for name, pair in COLOURS.items()}
+    for ground in ("paper", "frame", "step", "end", "marked", "failed"):
+        assert min(contrast(colours[text], colours[ground]) for text in ("ink", "soft", "figure")) >= 4.5
+    assert contrast(colours["wire"], colours["paper"]) >= 3.0
 
 
 def test_text_is_given_more_room_the_longer_and_wider_it_is():

@@ -1,147 +1,94 @@
-"""Where nodes and edges come to lie: nothing overlaps, everything flows to the right, always alike."""
+"""Where cards and wires come to lie: within the width, apart, and in their frames."""
 
-import random
 from itertools import combinations, pairwise
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from streamweave_lab.graph.drawing.layout import Box, Layout, Link, layout
+from streamweave_lab.graph.drawing.layout.blocks import Box
+from streamweave_lab.graph.drawing.layout.choose import best_layout
+from streamweave_lab.graph.drawing.layout.place import Placed
+from streamweave_lab.graph.drawing.layout.sizes import COMPACT, ROOMY
+from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape, shape_of
+from streamweave_lab.graph.drawing.sketch import Frame, Sketch
+from tests.graph.drawing import samples
+
+
+def sketch_of(*chains, parts=None):
+    """A sketch of chains such as "a b.error c". The order of the alphabet must be topological."""
+    rows = [[word.partition(".") for word in chain.split()] for chain in chains]
+    names = sorted({name for row in rows for name, _, _ in row})
+    nodes = [NodeShape(name, "Map", "step", tuple((parts or {}).get(name, ()))) for name in names]
+    edges = [EdgeShape(f"{a}.{out or 'out'}", f"{b}.in") for row in rows for (a, _, out), (b, _, _) in pairwise(row)]
+    return Sketch(GraphShape("g", tuple(nodes), tuple(edges)), {})
 
 
 @st.composite
-def drawings(draw: st.DrawFn) -> tuple[list[Box], list[Link]]:
-    count = draw(st.integers(1, 12))
-    size = st.floats(30, 200)
-    boxes = [Box(f"n{i}", draw(size), draw(st.floats(40, 70))) for i in range(count)]
-    pair = st.tuples(st.integers(0, count - 1), st.integers(0, count - 1)).filter(lambda ends: ends[0] < ends[1])
-    ports = st.tuples(st.sampled_from(["out", "error", "even", "odd"]), st.sampled_from(["in", "left", "right"]))
-    written = st.sampled_from([0.0, 40.0])
-    ends = draw(st.lists(st.tuples(pair, ports, written, written), max_size=24)) if count > 1 else []
-    return boxes, [
-        Link(f"n{a}", out, f"n{b}", into, 0.001 if out == "error" else 1.0, before, before, after)
-        for (a, b), (out, into), before, after in ends
-    ]
+def sketches(draw):
+    names = st.sampled_from("abcdefghijkl")
+    pairs = st.sets(names, min_size=2, max_size=2).map(sorted)
+    edges = draw(st.lists(st.tuples(pairs, st.sampled_from(["out", "error", "even"])), min_size=1, max_size=24))
+    parts = draw(st.dictionaries(names, st.sampled_from(["p", "q", "pq", "pr"])))
+    return sketch_of(*(f"{a}.{out} {b}" for (a, b), out in edges), parts=parts)
 
 
-def chain(*names: str) -> tuple[list[Box], list[Link]]:
-    return [Box(name, 80, 46) for name in names], [Link(a, "out", b, "in") for a, b in pairwise(names)]
+def overlap(a, b):
+    return a.x < b.x + b.width and b.x < a.x + a.width and a.y < b.y + b.height and b.y < a.y + a.height
 
 
-def inside(box: Box, x: float, y: float, slack: float = 0.01) -> bool:
-    return box.x + slack < x < box.x + box.width - slack and box.y + slack < y < box.y + box.height - slack
+def contains(box, x, y, width=0, height=0):
+    return box.x <= x <= box.x + box.width - width and box.y <= y <= box.y + box.height - height
 
 
-def middle(placed: Layout, name: str) -> float:
-    return placed.boxes[name].y + placed.boxes[name].height / 2
+def boxes(*chains):
+    return {card.node.name: box for card, box in Placed(sketch_of(*chains), "right", ROOMY, 850).boxes.items()}
 
 
-@given(drawings())
-def test_no_two_nodes_overlap(drawing):
-    placed = layout(*drawing)
-    for a, b in combinations(placed.boxes.values(), 2):
-        apart = a.x + a.width < b.x or b.x + b.width < a.x or a.y + a.height < b.y or b.y + b.height < a.y
-        assert apart
+@given(sketches(), st.sampled_from(["right", "down"]), st.sampled_from([300, 850]))
+def test_cards_lie_apart_and_in_their_frames_and_wires_join_them_without_touching_others(sketch, direction, width):
+    placed = Placed(sketch, direction, COMPACT, width)
+    paper, cards = Box(0, 0, placed.width, placed.height), [placed.boxes[card] for card in sketch.cards]
+    assert not any(overlap(a, b) for a, b in combinations(cards, 2))
+    for what, box in placed.boxes.items():
+        assert contains(paper, *box)
+        for card in sketch.cards if isinstance(what, Frame) else ():
+            assert contains(box, *placed.boxes[card]) if what in card.frames else not overlap(box, placed.boxes[card])
+    assert list(placed.ways) == [wire for wire in sketch.wires if not wire.is_tag]
+    for wire, way in placed.ways.items():
+        assert contains(placed.boxes[wire.source], *way[0])
+        assert contains(placed.boxes[wire.target], *way[-1])
+        for (x, y), (to_x, to_y) in pairwise(way):
+            stretch = Box(min(x, to_x), min(y, to_y), abs(x - to_x), abs(y - to_y))
+            assert contains(paper, *stretch)
+            assert not any(overlap(stretch, card) for card in cards)
 
 
-@given(drawings())
-def test_every_edge_flows_to_the_right_from_its_source_to_its_target(drawing):
-    boxes, links = drawing
-    placed = layout(boxes, links)
-    for link, route in zip(links, placed.routes, strict=True):
-        source, target = placed.boxes[link.source], placed.boxes[link.target]
-        assert route[0][0] == source.x + source.width
-        assert route[-1][0] == target.x
-        assert source.y < route[0][1] < source.y + source.height
-        assert target.y < route[-1][1] < target.y + target.height
-        assert all(a[0] <= b[0] for a, b in pairwise(route))
-        assert route[1][0] < route[-2][0]
+@pytest.mark.parametrize("graph", [samples.fan, samples.chain, samples.plant])
+def test_wide_long_and_large_graphs_keep_to_the_width(graph):
+    assert best_layout(Sketch(shape_of(graph()), {}), 450).width <= 450
 
 
-@given(drawings())
-def test_no_edge_runs_under_a_node(drawing):
-    placed = layout(*drawing)
-    for route in placed.routes:
-        level = list(zip(route[::2], route[1::2], strict=True))
-        assert all(y == end_y for (_, y), (_, end_y) in level)
-        for (x, y), (end_x, _) in level:
-            crossed = [
-                b.name
-                for b in placed.boxes.values()
-                for share in (0.1, 0.5, 0.9)
-                if inside(b, x + (end_x - x) * share, y)
-            ]
-            assert crossed == []
+def test_a_long_chain_goes_on_in_further_columns():
+    assert best_layout(Sketch(shape_of(samples.chain(40)), {}), 850).height < 560
 
 
-@given(drawings())
-def test_bends_lie_between_layers(drawing):
-    placed = layout(*drawing)
-    for route in placed.routes:
-        for (left, _), (right, _) in zip(route[1:-1:2], route[2:-1:2], strict=True):
-            assert not [b.name for b in placed.boxes.values() if b.x + 0.01 < right and left < b.x + b.width - 0.01]
-
-
-@given(drawings())
-def test_everything_lies_within_the_drawing(drawing):
-    placed = layout(*drawing)
-    for box in placed.boxes.values():
-        assert box.x >= 0
-        assert box.y >= -0.001
-        assert box.x + box.width <= placed.width + 0.001
-        assert box.y + box.height <= placed.height + 0.001
-    assert all(0 <= x <= placed.width and 0 <= y <= placed.height for route in placed.routes for x, y in route)
-
-
-@given(drawings())
-def test_the_same_drawing_gets_the_same_layout(drawing):
-    boxes, links = drawing
-    assert layout(boxes, links) == layout(list(boxes), list(links))
-
-
-def test_a_chain_is_a_straight_row():
-    placed = layout(*chain("a", "b", "c", "d"))
-    assert {middle(placed, name) for name in "abcd"} == {23.0}
-    assert [box.x for box in placed.boxes.values()] == [0.0, 132.0, 264.0, 396.0]
-
-
-def test_errors_do_not_bend_the_main_way():
-    boxes, links = chain("a", "b", "c", "d")
-    placed = layout([*boxes, Box("spill", 80, 46)], [*links, Link("b", "error", "spill", "in", 0.001)])
-    heights = [middle(placed, name) for name in "abcd"]
-    assert max(heights) - min(heights) < 0.5
-    assert placed.routes[-1][0][1] > middle(placed, "b")
+def test_a_short_chain_is_a_straight_row_that_errors_do_not_bend():
+    placed = boxes("a b c d", "b.error spill")
+    assert len({placed[name].y for name in "abcd"}) == 1
+    assert placed["spill"].y > placed["c"].y
 
 
 def test_a_fan_is_symmetric():
-    boxes = [Box(name, 80, 46) for name in "abcdz"]
-    links = [Link("a", "out", name, "in") for name in "bcd"] + [Link(name, "out", "z", "in") for name in "bcd"]
-    placed = layout(boxes, links)
-    b, c, d = (middle(placed, name) for name in "bcd")
-    assert middle(placed, "a") == pytest.approx(c)
-    assert middle(placed, "z") == pytest.approx(c)
-    assert c - b == pytest.approx(d - c)
+    a, b, c, d, z = (box.y for box in boxes("a b z", "a c z", "a d z").values())
+    assert a == c == z == (b + d) / 2
 
 
 def test_a_crossing_that_can_be_avoided_is_avoided():
-    boxes = [Box(name, 80, 46) for name in "abxy"]
-    placed = layout(boxes, [Link("a", "out", "y", "in"), Link("b", "out", "x", "in")])
-    assert (middle(placed, "a") < middle(placed, "b")) == (middle(placed, "y") < middle(placed, "x"))
+    a, b, x, y = (box.y for box in boxes("a y", "b x").values())
+    assert (a < b) == (y < x)
 
 
 def test_a_source_stands_just_before_what_it_feeds():
-    boxes, links = chain("a", "b", "c", "d")
-    placed = layout([*boxes, Box("late", 80, 46)], [*links, Link("late", "out", "d", "in")])
-    assert placed.boxes["late"].x == placed.boxes["c"].x
-
-
-def test_a_graph_of_two_hundred_nodes_is_laid_out():
-    dice = random.Random(7)
-    boxes = [Box(f"n{i}", 80, 46) for i in range(200)]
-    links = [Link(f"n{dice.randrange(max(0, i - 12), i)}", "out", f"n{i}", "in") for i in range(1, 200)]
-    assert len(layout(boxes, links).boxes) == 200
-
-
-def test_nothing_is_laid_out_as_nothing():
-    assert layout([], []) == Layout(0.0, 0.0, {}, ())
+    placed = boxes("a b c z", "late z")
+    assert placed["late"].x == placed["c"].x

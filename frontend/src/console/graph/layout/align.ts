@@ -3,7 +3,7 @@
 import { type Block, clamp, endOf, GAP, half, type Link, startOf, total, widthOf } from "./blocks.js";
 
 const ROUNDS = 16;
-const WEIGHTS = { side: 2, usual: 8, plain: 32 };
+const WEIGHTS = { side: 2, usual: 8, plain: 32, lanes: 512 };
 
 export function align(rows: Block[][], room: number): void {
   const width = Math.max(room, ...rows.map(widthOf));
@@ -18,9 +18,8 @@ export function align(rows: Block[][], room: number): void {
 
 type Bounds = { left: number; right: number };
 
-function importance({ from, to, isSide }: Link): number {
-  return from.kind === "lane" && to.kind === "lane" ? 2 : Number(!isSide);
-}
+const isBetweenLanes = ({ from, to }: Link) => from.kind === "lane" && to.kind === "lane";
+const importance = (link: Link) => (isBetweenLanes(link) ? 2 : Number(!link.isSide));
 
 /** Whether a link is the only one at both its ends, or the most important. Such links run straight. */
 function isPlain(link: Link): boolean {
@@ -29,6 +28,7 @@ function isPlain(link: Link): boolean {
 }
 
 function weightOf(link: Link): number {
+  if (isBetweenLanes(link)) return WEIGHTS.lanes;
   if (isPlain(link)) return WEIGHTS.plain;
   return link.isSide ? WEIGHTS.side : WEIGHTS.usual;
 }

@@ -48,6 +48,8 @@ export const MARGIN = 12;
 export const TITLE_HEIGHT = 22;
 /** The room for a count, beside the end of a wire and in a tag. */
 export const COUNT_WIDTH = 32;
+/** Below this width, a drawing runs down rather than in several lines. */
+const NARROW = 640;
 const FRAME_PADDING = 10;
 /** The padding of a frame, and room for three wires that pass it. */
 const BESIDE_FRAME = 2 * FRAME_PADDING + 3 * GAP;
@@ -76,7 +78,10 @@ interface Piece {
 export function place(sketch: Sketch, direction: Direction, style: Style, width: number): Placed {
   const placer = new Placer(sketch, direction, style);
   // Cards become smaller before a drawing that runs to the right goes on in a second line.
-  const length = style === ROOMY ? UNLIMITED : Math.floor((width * style.font) / NOTE_SIZE) - 2 * MARGIN - 2 * TURN;
+  const length =
+    style === ROOMY || width < NARROW
+      ? UNLIMITED
+      : Math.floor((width * style.font) / NOTE_SIZE) - 2 * MARGIN - 2 * TURN;
   const room =
     direction === "down" ? { width: width - 2 * MARGIN, height: UNLIMITED } : { width: UNLIMITED, height: length };
   const whole = placer.level([...sketch.cards.keys()], 0, room);
@@ -242,7 +247,7 @@ class Placer {
         const { out, into } = this.sketch.wires[wire];
         const ports = [out === "out" ? null : out, into === "in" ? null : into].slice(leftOut);
         const label = shortened(ports.filter(Boolean).join(" → "));
-        const make = () => (this.isDown ? pin(COUNT_WIDTH, textWidth(label, NOTE_SIZE) + 8) : pin(17, 17));
+        const make = () => (this.isDown ? pin(COUNT_WIDTH + 4, textWidth(label, NOTE_SIZE) + 10) : pin(17, 17));
         this.labels[wire] = label;
         pins.set(wire, kept(byLabel, label, make));
       }

@@ -2,6 +2,9 @@
 
 import { Block, connect, GAP, kept, type Link, type Pin, pin, sortedBy, widthOf } from "./blocks.js";
 
+/** More links than these join a trunk one after the other, and need not arrive together. */
+const MOST_THAT_MEET = 3;
+
 /** Links with the same trunk share their lanes. */
 type Trunk = Block | Pin;
 
@@ -98,6 +101,7 @@ function firstRows(order: Block[], below: (block: Block) => number): (block: Blo
   const latest = new Map<Block, number>();
   for (const block of order.toReversed()) {
     const meetings = block.outs.flatMap(({ to }) => latest.get(to) ?? []);
+    if (block.ins.length > MOST_THAT_MEET) continue;
     if (!onlySource.get(block)) latest.set(block, above(block));
     else if (meetings.length) latest.set(block, Math.min(...meetings) - 1);
   }

@@ -1,0 +1,117 @@
+"""Put blocks into rows of a limited width. What does not fit waits for a later row, and its link gets a lane."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from functools import cache
+from itertools import pairwise, takewhile
+
+from streamweave_lab.graph.drawing.layout.blocks import GAP, Block, Link, Pin, width_of
+
+Trunk = Block | Pin
+"""Links with the same trunk share their lanes."""
+
+_MOST_THAT_MEET = 3
+"""More links than these join a trunk one after the other, and need not arrive together."""
+
+
+def fill_rows(blocks: list[Block], links: list[Link], room: int) -> tuple[list[list[Block]], list[list[Link]]]:
+    """Return the rows, and each link as hops from row to row. The blocks then have these hops in place of the links."""
+    trunks = {link: _trunk_of(link) for link in links}
+    rows = _schedule(blocks, trunks, room)
+    for block in blocks:
+        block.ins, block.outs = [], []
+    hops: dict[tuple[Pin, Pin], Link] = {}
+
+    @cache
+    def lane(row: int, _: Trunk) -> tuple[Block, Pin]:
+        rows[row].append(Block("lane", row=row))
+        return rows[row][-1], Pin()
+
+    def hops_of(link: Link) -> Iterable[Link]:
+        lanes = [lane(row, trunks[link]) for row in range(link.source.row + 1, link.target.row)]
+        for (source, out), (target, into) in pairwise([(link.source, link.out), *lanes, (link.target, link.into)]):
+            if (out, into) not in hops:
+                hops[out, into] = Link(source, out, target, into, link.is_side)
+            yield hops[out, into]
+
+    return rows, [list(hops_of(link)) for link in links]
+
+
+def _trunk_of(link: Link) -> Trunk:
+    """Return a trunk that only splits or only merges, so that it suggests no edge that the graph lacks."""
+    if sum(other.into is link.into for other in link.target.ins) > len(link.source.outs):
+        return link.into
+    return link.out if link.is_side or link.source.kind == "frame" else link.source
+
+
+def _schedule(blocks: list[Block], trunks: Mapping[Link, Trunk], room: int) -> list[list[Block]]:
+    order = _depth_first(blocks, lambda _: 0)
+    below = _longest_ways(reversed(order), lambda block: (link.target for link in block.outs))
+    first_row = _first_rows(order, below)
+    rows: list[list[Block]] = []
+    open_links: list[Link] = []
+
+    def add(row: list[Block]) -> None:
+        for block in row:
+            block.row = len(rows)
+            open_links.extend(block.outs)
+        open_links[:] = [link for link in open_links if link.target.row < 0]
+        if row:
+            rows.append(sorted(row, key=blocks.index))
+
+    def fits(row: list[Block]) -> bool:
+        passing = {trunks[link] for link in open_links if link.target not in row}
+        return width_of(row) + GAP * len(passing) <= room
+
+    add([block for block in blocks if block.kind == "entry"])
+    # Short branches come first, and each is finished before the next begins. That keeps links short.
+    waiting = [block for block in _depth_first(blocks, below.__getitem__) if block.kind in ("card", "frame")]
+    turn = len(rows)
+    while waiting := [block for block in waiting if block.row < 0]:
+        fed = {link.target for link in open_links}
+        due = [block for block in waiting if block in fed or (not block.ins and first_row[block] <= turn)]
+        ready = [block for block in due if all(link.source.row >= 0 for link in block.ins)]
+        longer = takewhile(lambda row: width_of(row) <= room, (ready[:n] for n in range(2, len(ready) + 1)))
+        add(max(filter(fits, longer), key=len, default=ready[:1]))
+        turn += 1
+    add([block for block in blocks if block.kind == "exit"])
+    return rows
+
+
+def _depth_first(blocks: list[Block], rank: Callable[[Block], int]) -> list[Block]:
+    """Return a topological order that follows each branch as far as it can, the one with the least `rank` first."""
+    done: dict[Block, None] = {}
+    stack = sorted((block for block in blocks if not block.ins), key=lambda block: block.is_tagged)[::-1]
+    while stack:
+        block = stack.pop()
+        done[block] = None
+        targets = sorted(dict.fromkeys(link.target for link in block.outs), key=rank)
+        stack += [target for target in reversed(targets) if all(link.source in done for link in target.ins)]
+    return list(done)
+
+
+def _longest_ways(order: Iterable[Block], before: Callable[[Block], Iterable[Block]]) -> dict[Block, int]:
+    lengths: dict[Block, int] = {}
+    for block in order:
+        lengths[block] = max((lengths[other] + 1 for other in before(block)), default=0)
+    return lengths
+
+
+def _first_rows(order: list[Block], below: Mapping[Block, int]) -> dict[Block, int]:
+    """Let a source begin just in time to meet the others. What only tags lead to ends with the last row."""
+    above = _longest_ways(order, lambda block: (link.source for link in block.ins))
+    last = max(above.values())
+    only_source: dict[Block, Block | None] = {}
+    for block in order:
+        sources = {only_source[link.source] for link in block.ins} or {block}
+        only_source[block] = sources.pop() if len(sources) == 1 else None
+    latest: dict[Block, int] = {}
+    for block in reversed(order):
+        if len(block.ins) > _MOST_THAT_MEET:
+            continue
+        if only_source[block] is None:
+            latest[block] = above[block]
+        elif meetings := [latest[link.target] for link in block.outs if link.target in latest]:
+            latest[block] = min(meetings) - 1
+    return {block: latest.get(block, last - below[block] if block.is_tagged else 0) for block in order}
