@@ -50,7 +50,7 @@ SIGNPOSTS = ("docs/deployment.md", "docs/testing.md")
 MANUAL = [page for page in PAGES if page not in SIGNPOSTS and not page.startswith("docs/reference/")]
 
 WITH_EXAMPLES = (
-    "calculating charts columns connectors csv feeding files formats history joins mermaid operators runs "
+    "calculating charts columns connectors csv feeding files formats history joins mermaid operators parts runs "
     "signals slow-graphs streams tables time tracing upgrades workers writing-files"
 )
 

@@ -87,6 +87,11 @@ class Queue(Source[T]):
         self._saved: list[T] = []
         """The items that belong to the checkpoint that is being taken, or was just restored."""
 
+    def _become_copy(self, name: str) -> None:
+        super()._become_copy(name)
+        self._inbox = Inbox(repr(self), self._inbox.size)
+        self._lane = Lane()
+
     def __streamweave_facts__(self) -> Facts:
         return Facts(sends_held=True)
 

@@ -44,7 +44,7 @@ class Inbox:
 
     def __init__(self, owner: str, size: int) -> None:
         self._owner = owner
-        self._size = size
+        self.size = size
         self.lock = RLock()
         self._lanes = [Lane()]
         """The oldest first."""
@@ -64,7 +64,7 @@ class Inbox:
         with self.lock:
             if not self._try_append(item):
                 raise QueueFullError(
-                    f"{self._owner} is full with {how_many(self._size, 'item')}; "
+                    f"{self._owner} is full with {how_many(self.size, 'item')}; "
                     "wait for room with `await queue.put(item)`, or give a larger size="
                 )
 
@@ -142,7 +142,7 @@ class Inbox:
         if lane.wake is not None and (lane.items or lane.refusal):
             wake, lane.wake = lane.wake, None
             wake()
-        while self._waiting_puts and (lane.refusal or len(lane.items) < self._size):
+        while self._waiting_puts and (lane.refusal or len(lane.items) < self.size):
             loop, turn = self._waiting_puts[0]
             try:
                 loop.call_soon_threadsafe(turn.set)
@@ -157,7 +157,7 @@ class Inbox:
             raise QueueClosedError(
                 f"{self._owner} accepts no more items: {lane.refusal}; start the graph again first, or make a new Queue"
             )
-        if len(lane.items) >= self._size:
+        if len(lane.items) >= self.size:
             return False
         lane.items.append(item)
         lane.put_at.append(SYSTEM_CLOCK.now())

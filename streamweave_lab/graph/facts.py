@@ -163,6 +163,8 @@ class Facts(NamedTuple):
     """Whether it reads from a server or a broker."""
     inputs: Callable[[], Collection[Path]] = tuple
     """Returns the local files, folders and patterns that it reads, as the user has written them."""
+    reads_pipe: Callable[[], bool] = bool
+    """Returns whether it reads standard input or another pipe, whose content only one reader gets."""
     file: Path | None = None
     """The file that it writes. Such a sink has the method `in_the_way`."""
     replaces_by: tuple[str, ...] = ()

@@ -28,7 +28,7 @@ from streamweave_lab.graph.fields.tracing import field_uses
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item, show_item
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import OwnNames
-from streamweave_lab.graph.parts.membership import combined_membership, outermost_parts, supervision_in
+from streamweave_lab.graph.parts.membership import membership_in, outermost_parts, supervision_in
 from streamweave_lab.graph.parts.part import Part, as_paths
 from streamweave_lab.graph.port import ClosedPath, Port
 from streamweave_lab.graph.quiet import Quiet, as_quiet
@@ -137,7 +137,7 @@ class Graph(OwnNames):
         self.nodes, self.edges = check_drawing(owner, drawn)
         parts = outermost_parts(drawn)
         # In `extended`, the graph has the membership of its original already.
-        self._membership = combined_membership(owner, [self._membership, *(part._membership for part in parts)])
+        self._membership = membership_in(owner, parts, self._membership)
         self._declarations = declarations_in(self.nodes.values())  # of each `sw.setting`, by name
         self._field_uses = field_uses(self.nodes.values(), self.edges, {})
         self.supervise = supervision_in(parts) | as_supervisions("graph", name, self.nodes, supervise or {})
@@ -445,15 +445,9 @@ class Graph(OwnNames):
     # --- Show it ---
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, str]:
-        """Return what Jupyter shows. The HTML has an image, because untrusted notebooks lose their inline SVG."""
-        from streamweave_lab.graph.drawing import svg
+        from streamweave_lab.graph.drawing.notebook import mimebundle_of
 
-        return {
-            "text/plain": str(self),
-            "text/html": svg.draw_html_image(shape_of(self)),
-            "image/svg+xml": self.svg(),
-            "text/vnd.mermaid": self.mermaid(),
-        }
+        return mimebundle_of(self)
 
     def svg(self) -> str:
         """Return a drawing of the graph as an SVG document for light and dark pages. It is the same every time."""
@@ -462,18 +456,15 @@ class Graph(OwnNames):
         return svg.draw_svg(shape_of(self))
 
     def mermaid(self, style: Style = "edges") -> str:
-        """Return the graph as a Mermaid flowchart.
+        """Return the graph as a Mermaid flowchart, with a `subgraph` for each part.
 
         With the style "edges" each edge is labelled with its ports; with "boxes" each port is a box.
 
         Raises: ValueError for another style.
         """
-        from streamweave_lab.graph.drawing.mermaid.export import MermaidNotes, to_mermaid
+        from streamweave_lab.graph.drawing.mermaid.export import mermaid_of
 
-        shape = shape_of(self)
-        edges = zip(shape.edges, self.edges, strict=True)
-        capacities = {edge_shape: edge.capacity for edge_shape, edge in edges if edge.capacity is not None}
-        return to_mermaid(shape, style, MermaidNotes(supervision=self.supervise, capacities=capacities))
+        return mermaid_of(self, style)
 
     @classmethod
     def from_mermaid(cls, text: str, registry: Registry, *, name: str = "imported") -> Graph:
@@ -485,6 +476,9 @@ class Graph(OwnNames):
         - `a --> b` leads from `out` to `in`.
         - `a -->|late| b` leads from the output port `late`; if `a` has none, to the input port of that name.
         - `a -->|late->left| b` leads from `late` to `left`.
+
+        A `subgraph` around nodes is a part. Its name is its title, with `_` for the characters that a name cannot have.
+        As in Mermaid, a node that several subgraphs mention belongs to the one that ends first.
 
         `registry` has the nodes: for the name of a node, or for the kind that a comment gives it, either a node or a
         function that makes one from the name, as in `{"parse": parse, "Collect": sw.Collect}`. Inputs and outputs of

@@ -53,7 +53,7 @@ _NAME = re.compile(r"[A-Za-z0-9_.-]+")
 
 
 class Node(DeclaredPorts):
-    """A part of a graph: a name, ports, and the methods that a run calls.
+    """One element of a graph: a name, ports, and the methods that a run calls.
 
     Derive a node of your own from `Step`, `Sink` or `Source`, or from `Node` if you need other ports than theirs.
     Declare ports as annotations. Items of an input port `left` go to the method `on_left`, those of the port `in` to
@@ -481,6 +481,16 @@ class Node(DeclaredPorts):
         for name, value in changes.items():
             # A user's class may forbid changes, but this copy belongs to the run.
             object.__setattr__(self, "_call_timeout" if name == "timeout" else name, value)
+
+    def _become_copy(self, name: str) -> None:
+        """Take the name that `Part.copy` gives this new copy of a node."""
+        positional, keywords = self._arguments
+        if positional and positional[0] is self.name:
+            positional = (name, *positional[1:])
+        elif keywords.get("name") is self.name:
+            keywords = keywords | {"name": name}
+        self._arguments = positional, keywords
+        self.name = name
 
     def _conflicts_with(self, nodes: Sequence[Node]) -> Iterable[str]:
         """Return the reasons why this node must not run together with the nodes of its graph."""

@@ -14,6 +14,7 @@ from streamweave_lab.showing import how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
+    from streamweave_lab.graph.parts.part import Part
 
 Role = Literal["source", "step", "sink"]
 
@@ -46,8 +47,8 @@ class GraphShape:
     edges: tuple[EdgeShape, ...]
 
 
-def shape_of(graph: Graph) -> GraphShape:
-    """Return the shape of a graph."""
+def shape_of(graph: Graph | Part) -> GraphShape:
+    """Return the shape of a graph, or of what is inside a part."""
     nodes = tuple(
         NodeShape(node.name, node.kind, role_of(node), graph._membership.get(node.name, ())) for node in graph
     )
@@ -67,12 +68,12 @@ def split_port(port: str) -> tuple[str, str]:
     return node, name
 
 
-def plain_text(shape: GraphShape) -> str:
+def plain_text(shape: GraphShape, kind: str = "Graph") -> str:
     """Return the graph as aligned text with a line for each edge. The same graph always has the same text."""
     kinds = {node.name: node.kind for node in shape.nodes}
     source_width = max((len(edge.source) for edge in shape.edges), default=0)
     target_width = max((len(edge.target) for edge in shape.edges), default=0)
-    lines = [f"Graph {shape.name}: {size_text(shape.nodes, shape.edges)}"]
+    lines = [f"{kind} {shape.name}: {size_text(shape.nodes, shape.edges)}"]
     for edge in shape.edges:
         sender, _ = split_port(edge.source)
         receiver, _ = split_port(edge.target)

@@ -26,14 +26,15 @@ def _is_inside(part: Part, outer: Part) -> bool:
     return any(inner is part or _is_inside(part, inner) for inner in outer._inner)
 
 
-def combined_membership(owner: str, memberships: Iterable[Membership]) -> Membership:
-    """Return several memberships as one. `owner` begins the message of an error.
+def membership_in(owner: str, parts: Iterable[Part], known: Membership) -> Membership:
+    """Return the membership of the nodes of `parts`, together with what is `known`. `owner` begins an error's message.
 
     Raises: GraphError if a node is in two parts, of which neither contains the other.
     """
-    combined: dict[str, tuple[str, ...]] = {}
-    for membership in memberships:
-        for node, names in membership.items():
+    combined = dict(known)
+    for part in parts:
+        for node in part.nodes:
+            names = (part.name, *part._membership.get(node, ()))
             shorter, longer = sorted((combined.get(node, names), names), key=len)
             if longer[-len(shorter) :] != shorter:
                 raise GraphError(
@@ -46,4 +47,4 @@ def combined_membership(owner: str, memberships: Iterable[Membership]) -> Member
 
 def supervision_in(parts: Iterable[Part]) -> dict[str, Supervision]:
     """Return the policies that these parts have for their nodes."""
-    return {node: policy for part in parts for node, policy in part._supervise.items()}
+    return {node: policy for part in parts for node, policy in part.supervise.items()}

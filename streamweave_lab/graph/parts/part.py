@@ -6,19 +6,23 @@ of each node's parts for drawings and for the Status. A part never changes its n
 
 from __future__ import annotations
 
+import dataclasses
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.structure import OPTIONAL_OUTPUTS, check_drawing
-from streamweave_lab.graph.drawing.shape import size_text
+from streamweave_lab.graph.drawing.shape import plain_text, shape_of, size_text
 from streamweave_lab.graph.node import Node
-from streamweave_lab.graph.parts.membership import Membership, combined_membership, outermost_parts, supervision_in
-from streamweave_lab.graph.parts.ports import PartIn, PartOut, ends_by_name
-from streamweave_lab.graph.port import ClosedPath, I_contra, Inlet, O_co, Outlet, Side
+from streamweave_lab.graph.parts.membership import Membership, membership_in, outermost_parts, supervision_in
+from streamweave_lab.graph.parts.ports import GATHERED, PartIn, PartOut, ends_by_name
+from streamweave_lab.graph.port import ClosedPath, Edge, I_contra, In, Inlet, O_co, Outlet, Port, Side
 from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisions
 from streamweave_lab.showing import did_you_mean
+
+if TYPE_CHECKING:
+    from streamweave_lab.graph.drawing.mermaid.export import Style
 
 
 class Part(Inlet[I_contra], Outlet[O_co]):
@@ -66,24 +70,93 @@ class Part(Inlet[I_contra], Outlet[O_co]):
         self.name = name
         self.nodes, self.edges = check_drawing(owner, drawn, may_be_open=True)
         self._inner = outermost_parts(drawn)
-        inside = combined_membership(owner, (part._membership for part in self._inner))
-        self._membership: Membership = {node: (name, *inside.get(node, ())) for node in self.nodes}
-        self._supervise: dict[str, Supervision] = supervision_in(self._inner)
-        self._supervise |= as_supervisions("part", name, self.nodes, supervise or {})
+        self._membership: Membership = membership_in(owner, self._inner, {})
+        self.supervise: dict[str, Supervision] = supervision_in(self._inner)
+        self.supervise |= as_supervisions("part", name, self.nodes, supervise or {})
         self._by_name: dict[str, Node | Part] = {**{part.name: part for part in self._inner}, **self.nodes}
         self.inputs = {port: PartIn(self, port, ends) for port, ends in ends_by_name(self, "inputs", inputs).items()}
         self.outputs = {
             port: PartOut(self, port, ends) for port, ends in ends_by_name(self, "outputs", outputs).items()
         }
+        self._gathered = {*GATHERED}.difference(outputs or ())
+
+    def copy(
+        self, name: str, *, replace: Mapping[str, Node] | None = None, share: Sequence[object] = ()
+    ) -> Part[I_contra, O_co]:
+        """Return a second part called `name`, with nodes and state of its own.
+
+        In `eu = part.copy("eu")`, the node "parse" is called "eu.parse", and `eu["parse"]` finds it too. Groups of
+        supervision get the same prefix. Ports, inner parts, capacities and policies stay as they are. Both parts follow
+        the same `sw.setting`.
+
+        A step gets copies of its attributes, of callable objects and of the variables of closures. Constructors are not
+        called again, so a node of your own should read `self.name` in `opened`. Both parts share:
+
+        - global variables and functions, and classes;
+        - connections, open files, locks and the table of a `Lookup`;
+        - what a source or sink was given, such as the list in `sw.ForEach("keep", rows.append)`, or a path;
+        - the objects in `share`, such as a large model, or a dict that your program updates.
+
+        `replace` has nodes to use instead of copies, as in `replace={"file": CSVFile("eu.file", "eu.csv")}`. They keep
+        their own names.
+
+        Raises: GraphError for a node that needs a replacement: a connector that writes, a source that reads a live
+        stream, a pipe or an iterator, and a node with a value that cannot be copied, such as a generator.
+        """
+        from streamweave_lab.launch.node_copies import copy_nodes
+
+        _check_name(name)
+        owner = f"part {self.name!r}"
+        if not isinstance(share, list | tuple):
+            raise GraphError(f"{owner}: share= takes a list of objects, such as share=[model]")
+        nodes = copy_nodes(owner, self, f"{name}.", self._replacements({} if replace is None else replace), share)
+        edges = {
+            edge: Edge(_same_port(edge.source, nodes), _same_port(edge.target, nodes), edge.capacity)
+            for edge in self.edges
+        }
+        return self._redrawn(name, f"{name}.", nodes, edges)
+
+    def _replacements(self, given: Mapping[str, Node]) -> dict[Node, Node]:
+        """Check `replace=`, and return the new nodes by the old ones."""
+        if not isinstance(given, Mapping) or not all(isinstance(node, Node) for node in given.values()):
+            raise GraphError(f'part {self.name!r}: replace= takes nodes by name, such as {{"out": sw.Count("eu.out")}}')
+        nodes = {name: node for name, node in self._by_name.items() if isinstance(node, Node)}
+        for name in given:
+            if name not in nodes:
+                raise GraphError(self._no_such_node(name, nodes))
+        return {nodes[name]: node for name, node in given.items()}
+
+    def _redrawn(self, name: str, prefix: str, nodes: Mapping[Node, Node], edges: Mapping[Edge, Edge]) -> Part:
+        """Return a part like this one, in which each node and edge is exchanged for its counterpart."""
+        inner = {part: part._redrawn(part.name, prefix, nodes, edges) for part in self._inner}
+        # The new part gathers `error` and `late` itself, because a replacement may have other such ports.
+        outputs = [port for port in self.outputs.values() if port.name not in self._gathered]
+        part: Part = Part(
+            name,
+            ClosedPath(tuple(edges[edge] for edge in self.edges), (*inner.values(),)),
+            *(nodes[node] for node in self),
+            inputs={port.name: [_same_port(end, nodes) for end in port.ends] for port in self.inputs.values()},
+            outputs={port.name: [_same_port(end, nodes) for end in port.ends] for port in outputs},
+            supervise={
+                nodes[self.nodes[node]].name: dataclasses.replace(how, group=how.group and prefix + how.group)
+                for node, how in self.supervise.items()
+            },
+        )
+        for former, member in self._by_name.items():
+            part._by_name.setdefault(former, inner[member] if isinstance(member, Part) else nodes[member])
+        return part
 
     def __iter__(self) -> Iterator[Node]:
         return iter(self.nodes.values())
 
     def __getitem__(self, name: str) -> Any:
         if name not in self._by_name:
-            hint = did_you_mean(str(name), self._by_name, f"its nodes are {', '.join(self.nodes)}")
-            raise KeyError(f"part {self.name!r} has no node {name!r}; {hint}")
+            raise KeyError(self._no_such_node(name, self._by_name))
         return self._by_name[name]
+
+    def _no_such_node(self, name: object, known: Mapping[str, object]) -> str:
+        hint = did_you_mean(str(name), known, f"its nodes are {', '.join(self.nodes)}")
+        return f"part {self.name!r} has no node {name!r}; {hint}"
 
     def __getattr__(self, name: str) -> Any:
         """Return the port of that name."""
@@ -93,13 +166,33 @@ class Part(Inlet[I_contra], Outlet[O_co]):
         if port := ports.get("in" if name == "in_" else name):
             return port
         if name in self._by_name:
-            hint = f'write {self.name}["{name}"] for what it has of that name'
+            hint = f'did you mean {self.name}["{name}"]?'
         else:
             hint = did_you_mean(name, ports, f"its ports are {', '.join(ports) or 'all connected'}")
         raise AttributeError(f"part {self.name!r} has no port {name!r}; {hint}")
 
     def __repr__(self) -> str:
         return f"<Part {self.name!r}: {size_text(self.nodes, self.edges)}>"
+
+    def __str__(self) -> str:
+        return plain_text(shape_of(self), "Part")
+
+    def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, str]:
+        from streamweave_lab.graph.drawing.notebook import mimebundle_of
+
+        return mimebundle_of(self)
+
+    def svg(self) -> str:
+        """Return a drawing of what is inside the part, as `Graph.svg` does."""
+        from streamweave_lab.graph.drawing import svg
+
+        return svg.draw_svg(shape_of(self))
+
+    def mermaid(self, style: Style = "edges") -> str:
+        """Return a flowchart of what is inside the part, as `Graph.mermaid` does."""
+        from streamweave_lab.graph.drawing.mermaid.export import mermaid_of
+
+        return mermaid_of(self, style)
 
     def _head(self) -> Side:
         ports = [self.inputs["in"]] if "in" in self.inputs else [*self.inputs.values()]
@@ -123,6 +216,15 @@ def as_paths(given: Iterable[Any]) -> tuple[Any, ...]:
     """Return the arguments of a graph or a part, with each part as a path, and then the nodes of all parts."""
     paths = [ClosedPath(each.edges, (each,)) if isinstance(each, Part) else each for each in given]
     return (*paths, *(node for part in outermost_parts(paths) for node in part))
+
+
+def _same_port(port: Port, nodes: Mapping[Node, Node]) -> Any:
+    """Return the port of this name on the counterpart of its node. Raises: GraphError if a replacement lacks it."""
+    node = nodes[port.node]
+    ports = node.inputs if isinstance(port, In) else node.outputs
+    if port.name not in ports:
+        raise GraphError(f"{node!r} cannot replace {port.node!r}; give a node that has the port {port.name!r}")
+    return ports[port.name]
 
 
 def _check_name(name: object) -> None:

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 Direction = Literal["inputs", "outputs"]
 Ends = tuple[Any, ...]
 
-_GATHERED = ("error", "late")
+GATHERED = ("error", "late")
 """All open outputs with one of these names form one port of the part."""
 
 
@@ -67,7 +67,7 @@ def ends_by_name(part: Part, direction: Direction, declared: Mapping[str, Any] |
     open_ports = _open_ports(part, direction, taken=[end for ends in ports.values() for end in ends])
     uses = Counter([*ports, *(name for _, name, _ in open_ports)])
     for member, name, ends in open_ports:
-        if direction == "outputs" and name in _GATHERED:
+        if direction == "outputs" and name in GATHERED:
             if name not in (declared or {}):
                 ports[name] = (*ports.get(name, ()), *ends)
         elif uses[name] == 1:

@@ -63,6 +63,9 @@ class LookupTable:
         self.added = {name: (*column, None) for name, column in cells.items() if name not in on}
         """The cells of the columns other than the key. Each ends in an extra None, for items without a match."""
 
+    def __deepcopy__(self, _memo: object) -> LookupTable:
+        return self
+
 
 def _cells_of(owner: object, table: Any) -> dict[Any, list[Any]]:
     """Return the cells of each column as Python values. Raises: GraphError if `table` is not a table."""

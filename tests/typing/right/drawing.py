@@ -75,3 +75,8 @@ graph = sw.Graph(
 )
 assert_type(graph.svg(), str)
 assert_type(graph.mermaid(), str)
+
+lengths = sw.Part[str, int]("lengths", sw.Map("length", len))
+words = sw.Replay[str]("words", ["a"])
+assert_type(words >> lengths.copy("eu"), Path[int])
+assert_type(words >> (lengths >> sw.Collect[int]("all")), ClosedPath)

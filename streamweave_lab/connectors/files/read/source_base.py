@@ -137,6 +137,7 @@ class FileSourceBase(InSplits[T], Divisible):
     def __streamweave_facts__(self) -> Facts:
         return Facts(
             inputs=lambda: [place for place in self._places if isinstance(place, Path) and not is_pipe(place)],
+            reads_pipe=lambda: any(map(is_pipe, self._places)),
             limits=lambda: self._reader.limits if self._reader else (),
         )
 

@@ -123,6 +123,15 @@ def throwaway_copy(drawn: N) -> N:
     return node
 
 
+def with_first_values(drawn: N) -> N:
+    """Return a shallow copy of a node as it was before any run, and without the records of its runs."""
+    node = copy(drawn)
+    for first in vars(node).pop(_FIRST_VALUES, ()):
+        if first.imprint:
+            first.fresh(node)
+    return node
+
+
 def _assign(node: Node, name: str, value: Any) -> None:
     if name in vars(node):
         vars(node)[name] = value  # `setattr` might reach the package's attribute of that name

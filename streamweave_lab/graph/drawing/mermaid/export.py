@@ -15,13 +15,17 @@ A port is written as "node.port", which `split_port` takes apart. A `GraphShape`
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import count
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
 
-from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape, split_port
+from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape, shape_of, split_port
 from streamweave_lab.graph.supervision import ESCALATE, Supervision
+
+if TYPE_CHECKING:
+    from streamweave_lab.graph.graph import Graph
+    from streamweave_lab.graph.parts.part import Part
 
 Style = Literal["edges", "boxes"]
 
@@ -119,8 +123,16 @@ _RESERVED = {
 """Words in lower case that Mermaid, or some program that reads it, does not accept as the name of a node."""
 
 
+def mermaid_of(drawn: Graph | Part, style: Style) -> str:
+    """Return the flowchart of a graph or a part, with its supervision and its capacities."""
+    shape = shape_of(drawn)
+    edges = zip(shape.edges, drawn.edges, strict=True)
+    capacities = {edge_shape: edge.capacity for edge_shape, edge in edges if edge.capacity is not None}
+    return to_mermaid(shape, style, MermaidNotes(supervision=drawn.supervise, capacities=capacities))
+
+
 def to_mermaid(shape: GraphShape, style: Style = "edges", notes: MermaidNotes | None = None) -> str:
-    """Return a flowchart of the graph with its ports.
+    """Return a flowchart of the graph with its ports. Each part is a subgraph around its nodes.
 
     - style "edges": a node is a box, and every edge is labelled with its ports, as in `a -->|out->in| b`.
     - style "boxes": a node is a subgraph in which each port has its own box, as in `a_out_out --> b_in_in`.
@@ -145,8 +157,11 @@ def to_mermaid(shape: GraphShape, style: Style = "edges", notes: MermaidNotes | 
 def _lines_with_labelled_edges(shape: GraphShape, ids: dict[str, str]) -> list[str]:
     """Return the lines of the style "edges"."""
     connected = {split_port(port)[0] for edge in shape.edges for port in (edge.source, edge.target)}
-    lines = [f'    {ids[name]}["{name}"]' for name in ids if ids[name] != name]
-    lines += [f"    {name}" for name in ids if ids[name] == name and name not in connected]
+    boxes = {node: [f'    {ids[node.name]}["{node.name}"]'] for node in shape.nodes if ids[node.name] != node.name}
+    for node in shape.nodes:
+        if node.part or node.name not in connected:
+            boxes.setdefault(node, [f"    {node.name}"])
+    lines = _in_frames(boxes, _free_ids("part", ids))
     for edge in shape.edges:
         (source, out), (target, into) = split_port(edge.source), split_port(edge.target)
         lines.append(f"    {ids[source]} -->|{edge_label(out, into)}| {ids[target]}")
@@ -156,9 +171,7 @@ def _lines_with_labelled_edges(shape: GraphShape, ids: dict[str, str]) -> list[s
 def _lines_with_port_boxes(shape: GraphShape, ids: dict[str, str], notes: MermaidNotes) -> list[str]:
     """Return the lines of the style "boxes". Inputs and outputs of the whole graph get nodes of their own."""
     outer_names = dict.fromkeys(binding.name for binding in (*notes.inputs, *notes.outputs))
-    # Their boxes get the ids io0, io1 and so on, except those with which the id of a node begins.
-    free_ids = (f"io{n}" for n in count() if not any(node_id.startswith(f"io{n}") for node_id in ids.values()))
-    outer_ids = dict(zip(outer_names, free_ids, strict=False))
+    outer_ids = dict(zip(outer_names, _free_ids("io", ids), strict=False))
     input_ids = _port_box_ids(
         ids, "in", [edge.target for edge in shape.edges] + [binding.port for binding in notes.inputs]
     )
@@ -166,11 +179,31 @@ def _lines_with_port_boxes(shape: GraphShape, ids: dict[str, str], notes: Mermai
         ids, "out", [edge.source for edge in shape.edges] + [binding.port for binding in notes.outputs]
     )
     lines = [f'    {outer_ids[name]}["{quoted(name)}"]' for name in outer_names]
-    for node in shape.nodes:
-        lines += _subgraph_lines(node, ids[node.name], input_ids, output_ids)
+    boxes = {node: _subgraph_lines(node, ids[node.name], input_ids, output_ids) for node in shape.nodes}
+    lines += _in_frames(boxes, _free_ids("part", ids))
     lines += [f"    {outer_ids[binding.name]} --> {input_ids[binding.port]}" for binding in notes.inputs]
     lines += [f"    {output_ids[edge.source]} --> {input_ids[edge.target]}" for edge in shape.edges]
     return lines + [f"    {output_ids[binding.port]} --> {outer_ids[binding.name]}" for binding in notes.outputs]
+
+
+def _free_ids(word: str, ids: dict[str, str]) -> Iterator[str]:
+    """Yield ids such as io0 and io1, except those with which the id of a node begins."""
+    return (f"{word}{n}" for n in count() if not any(node_id.startswith(f"{word}{n}") for node_id in ids.values()))
+
+
+def _in_frames(boxes: Mapping[NodeShape, list[str]], frame_ids: Iterator[str], depth: int = 0) -> list[str]:
+    """Return the lines of these nodes, with a subgraph for each of their parts below the outermost `depth`."""
+    lines: list[str] = []
+    boxes_by_part: dict[str, dict[NodeShape, list[str]]] = {}
+    for node, box in boxes.items():
+        if len(node.part) > depth:
+            boxes_by_part.setdefault(node.part[depth], {})[node] = box
+        else:
+            lines += box
+    for part, inside in boxes_by_part.items():
+        frame = [f'subgraph {next(frame_ids)}["{part}"]', *_in_frames(inside, frame_ids, depth + 1), "end"]
+        lines += [f"    {line}" for line in frame]
+    return lines
 
 
 def _subgraph_lines(node: NodeShape, node_id: str, input_ids: dict[str, str], output_ids: dict[str, str]) -> list[str]:

@@ -6,7 +6,7 @@ Mermaid draws *boxes*, each with an id, and *links* between them. A node of a gr
 - As a subgraph `a` with a box `a_core` (or `a`) and a box for each port, such as `a_out_late`. Links then join the
   boxes of ports: `a_out_late --> b_in_left`.
 
-Any other subgraph is only a *frame* around several nodes. Comments that begin with `%% streamweave:` add what Mermaid
+Any other subgraph is a *frame* around the nodes of a part. Comments that begin with `%% streamweave:` add what Mermaid
 cannot draw, such as the kinds of nodes, and *bindings*: the inputs and outputs of the whole graph.
 
 Reading takes two passes. `_Statements` collects boxes, links and subgraphs. `_Interpreter` then finds nodes and edges.
@@ -18,6 +18,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
+from unicodedata import combining, normalize
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.drawing.mermaid.comments import Comments
@@ -53,7 +54,7 @@ class Flowchart:
 
 
 def read_mermaid(text: str, name: str = "imported") -> Flowchart:
-    """Read a Mermaid flowchart, drawn by hand or by `to_mermaid`. Styles, and frames around nodes, are ignored.
+    """Read a Mermaid flowchart, drawn by hand or by `to_mermaid`. Frames around nodes are parts. Styles are ignored.
 
     An edge without a label leads from `out` to `in`. A node has the kind that a comment gives it, or none. The graph
     has the name in a comment, or else the title of the text if that is a valid name, or else `name`.
@@ -85,7 +86,14 @@ class _Subgraph:
     """A subgraph: either one node with a box for each port, or a frame around several nodes."""
 
     id: str
+    title: str
+    outer: _Subgraph | None
     box_ids: list[str] = field(default_factory=list)
+
+    def part(self) -> tuple[str, ...]:
+        """Return the names of the parts to which its boxes belong, the outermost first."""
+        around = self.outer.part() if self.outer else ()
+        return around if self.is_node() else (*around, _as_name(self.title) or _as_name(self.id) or "part")
 
     def port_of(self, box_id: str) -> _Port | None:
         """Return the port that the id of a box names, as `a_in_left` does in the subgraph `a`; None if it is none."""
@@ -100,6 +108,12 @@ class _Subgraph:
         return bool(core_ids) and all(box_id in core_ids or self.port_of(box_id) for box_id in self.box_ids)
 
 
+def _as_name(title: str) -> str:
+    """Return a title without accents and HTML tags, and with `_` between the pieces that a name may have."""
+    letters = "".join(each for each in normalize("NFKD", unquoted(title)) if not combining(each))
+    return "_".join(re.findall(r"[A-Za-z0-9_.-]+", re.sub(r"<[^<>]*>", " ", letters)))
+
+
 class _Statements:
     """The first pass: collects the boxes, links, subgraphs and comments of a text, statement by statement."""
 
@@ -112,6 +126,8 @@ class _Statements:
         self.links: list[tuple[Link, int]] = []
         """Each link with the number of its line."""
         self.subgraphs: list[_Subgraph] = []
+        self.subgraph_by_box: dict[str, _Subgraph] = {}
+        """Of the subgraphs that mention a box, the one that ends first. Mermaid draws the box there."""
         self._open_subgraphs: list[_Subgraph] = []
         """The subgraphs whose `end` has not come yet, the innermost last."""
         self._link_ids: set[str | None] = set()
@@ -128,13 +144,17 @@ class _Statements:
             self.has_header = True
         elif match := _SUBGRAPH.fullmatch(statement):
             label = match["quoted"] or match["bare"]
-            subgraph = _Subgraph(id=match["id"] or label or f"line {line}")
+            title = label or statement.removeprefix("subgraph")
+            outer = self._open_subgraphs[-1] if self._open_subgraphs else None
+            subgraph = _Subgraph(match["id"] or label or f"line {line}", title, outer)
             self.subgraphs.append(subgraph)
             self._open_subgraphs.append(subgraph)
         elif statement == "end":
             if not self._open_subgraphs:
                 raise GraphError("this `end` does not belong to a subgraph")
-            self._open_subgraphs.pop()
+            ended = self._open_subgraphs.pop()
+            for box_id in ended.box_ids:
+                self.subgraph_by_box.setdefault(box_id, ended)
         elif not _STYLE.match(statement):
             self._read_boxes_and_links(statement, line)
 
@@ -185,7 +205,12 @@ class _Interpreter:
         names = [self._node_name(node_id) for node_id in node_ids if not self._is_binding(node_id)]
         kind_by_name = self._comments.kinds_of(names)
         notes = self._comments.notes(names, line_by_edge)
-        nodes = tuple(NodeShape(name, kind, _role_of(name, edges, notes)) for name, kind in kind_by_name.items())
+        homes = {self._node_name(self._node_id(box)): home for box, home in self._parsed.subgraph_by_box.items()}
+        parts = {name: home.part() for name, home in homes.items()}
+        nodes = tuple(
+            NodeShape(name, kind, _role_of(name, edges, notes), parts.get(name, ()))
+            for name, kind in kind_by_name.items()
+        )
 
         lines: dict[object, int] = {}
         lines.update(line_by_edge.items())

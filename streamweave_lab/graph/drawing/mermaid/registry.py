@@ -15,14 +15,15 @@ from streamweave_lab.graph.drawing.mermaid.export import Binding
 from streamweave_lab.graph.drawing.mermaid.reader import Flowchart
 from streamweave_lab.graph.drawing.shape import split_port
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.parts.part import Part
 from streamweave_lab.graph.port import ClosedPath, Edge
 
 Registry = Mapping[str, Node | Callable[[str], Node]]
 """For the name or the kind of a node: the node itself, or a function that makes it from its name."""
 
 
-def paths_of(flowchart: Flowchart, registry: Registry) -> list[ClosedPath | Node]:
-    """Return the arguments for `Graph`: a path for each edge, and then all nodes, in case some have no edge.
+def paths_of(flowchart: Flowchart, registry: Registry) -> list[ClosedPath | Node | Part]:
+    """Return the arguments for `Graph`: a path for each edge, and then all nodes, each inside its parts.
 
     Raises: GraphError, with the number of the line, for a node that is not in the registry, or a port that it lacks.
     """
@@ -52,7 +53,12 @@ def paths_of(flowchart: Flowchart, registry: Registry) -> list[ClosedPath | Node
     for binding in flowchart.notes.outputs:
         node, out = split_port(binding.port)
         paths.append(_connect(nodes[node], out, outer_node(binding), "in", flowchart.lines[binding]))
-    return [*paths, *nodes.values()]
+    return [*paths, *(_inside(node.part, nodes[node.name]) for node in flowchart.shape.nodes)]
+
+
+def _inside(parts: tuple[str, ...], node: Node) -> Node | Part:
+    """Return a node inside parts of these names. A graph takes parts of one name as one."""
+    return Part(parts[0], _inside(parts[1:], node)) if parts else node
 
 
 def _make_node(name: str, kind: str, registry: Registry, line: int) -> Node:
