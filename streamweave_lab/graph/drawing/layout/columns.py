@@ -16,6 +16,8 @@ _GUTTER = 44
 _TALL = 440
 """A drawing up to this height has one column, and no column is planned to be less than half as high."""
 _LEAST_BEND, _MOST_BEND = 8, 48
+_TIGHT, _GENTLE = 4, 12
+"""A bend is as long as the root of so many times its width. A drawing that runs to the right has gentle ones."""
 
 
 class Room(NamedTuple):
@@ -40,7 +42,7 @@ class Stack:
     """Rows whose blocks have their last places, from 0."""
 
     def __init__(self, rows: list[list[Block]], room: Room) -> None:
-        self._bands = _bands_of(rows)
+        self._bands = _bands_of(rows, _GENTLE if room.width == UNLIMITED else _TIGHT)
         columns = _wrapped(self._bands, room)
         lead = max(first.blocks[0].y - first.top + (TURN if i else 0) for i, (first, *_) in enumerate(columns))
         self.width, self.height = -_GUTTER, 0
@@ -64,11 +66,11 @@ class Stack:
         return [*leaving, *around, (hop.end, below.top), (hop.end, hop.target.y)]
 
 
-def _bands_of(rows: list[list[Block]]) -> list[_Band]:
+def _bands_of(rows: list[list[Block]], ease: int) -> list[_Band]:
     bands, bottom = [], 0
     for row in rows:
         sideways = max((abs(hop.end - hop.start) for block in row for hop in block.ins), default=0)
-        top = bottom + clamp(isqrt(4 * sideways), _LEAST_BEND, _MOST_BEND)
+        top = bottom + clamp(isqrt(ease * sideways), _LEAST_BEND, _MOST_BEND)
         y = top + max(block.neck for block in row)
         for block in row:
             block.y = y

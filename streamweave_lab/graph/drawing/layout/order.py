@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from itertools import combinations
+from bisect import bisect_right
 from math import inf
 
 from streamweave_lab.graph.drawing.layout.blocks import GAP, Block, Pin, clamp, width_of
@@ -40,7 +39,7 @@ def _best_orders(rows: list[list[Block]]) -> list[list[Block]]:
             _pack(row)
         for row in rows:
             _swap_neighbours(row)
-        count = sum(_crossings(left, right, _ends) for row in rows for left, right in combinations(row, 2))
+        count = sum(map(_crossings_below, rows))
         if count < fewest:
             best, fewest = [list(row) for row in rows], count
         if not fewest:
@@ -67,15 +66,24 @@ def _pack(row: list[Block]) -> None:
         x += block.width + GAP
 
 
-def _crossings(left: Block, right: Block, *sides: Callable[[Block], list[int]]) -> int:
+def _crossings(left: Block, right: Block) -> int:
     """Count the pairs in which the link of the left block leads further right than that of the right block."""
-    return sum(one > other for far in sides for one in far(left) for other in far(right))
+    return sum(one > other for far in (_starts, _ends) for one in far(left) for other in far(right))
+
+
+def _crossings_below(row: list[Block]) -> int:
+    count = 0
+    on_the_left: list[int] = []
+    for ends in map(_ends, row):
+        count += sum(len(on_the_left) - bisect_right(on_the_left, end) for end in ends)
+        on_the_left = sorted(on_the_left + ends)
+    return count
 
 
 def _swap_neighbours(row: list[Block]) -> None:
     for i in range(1, len(row)):
         left, right = row[i - 1 : i + 1]
-        if _crossings(right, left, _starts, _ends) < _crossings(left, right, _starts, _ends):
+        if _crossings(right, left) < _crossings(left, right):
             row[i - 1 : i + 1] = right, left
     _pack(row)
 

@@ -11,6 +11,8 @@ from streamweave_lab.graph.drawing.layout.blocks import GAP, Block, Link, Pin, w
 Trunk = Block | Pin
 """Links with the same trunk share their lanes."""
 
+_MOST_TRUNKS = 40
+"""More lanes than these would leave no room for cards, so the row then takes any width."""
 _MOST_THAT_MEET = 3
 """More links than these join a trunk one after the other, and need not arrive together."""
 
@@ -73,7 +75,8 @@ def _schedule(blocks: list[Block], trunks: Mapping[Link, Trunk], room: int) -> l
         due = [block for block in waiting if block in fed or (not block.ins and first_row[block] <= turn)]
         ready = [block for block in due if all(link.source.row >= 0 for link in block.ins)]
         longer = takewhile(lambda row: width_of(row) <= room, (ready[:n] for n in range(2, len(ready) + 1)))
-        add(max(filter(fits, longer), key=len, default=ready[:1]))
+        is_tangled = len({trunks[link] for link in open_links}) > _MOST_TRUNKS
+        add(ready if is_tangled else max(filter(fits, longer), key=len, default=ready[:1]))
         turn += 1
     add([block for block in blocks if block.kind == "exit"])
     return rows

@@ -11,6 +11,8 @@ const GUTTER = 44;
 const TALL = 440;
 const LEAST_BEND = 8;
 const MOST_BEND = 48;
+/** A bend is as long as the root of so many times its width. A drawing that runs to the right has gentle ones. */
+const EASE = { tight: 4, gentle: 12 };
 
 /** A row with its heights. Links bend only between the bottom of one band and the top of the next. */
 interface Band {
@@ -23,7 +25,7 @@ interface Band {
 
 /** Give the blocks their last places, from 0. Return the size, and the points through which a hop runs. */
 export function stack(rows: Block[][], room: Size) {
-  const bands = bandsOf(rows);
+  const bands = bandsOf(rows, room.width === UNLIMITED ? EASE.gentle : EASE.tight);
   const columns = wrapped(bands, room);
   const lead = Math.max(0, ...columns.map(([first], i) => first.blocks[0].y - first.top + (i ? TURN : 0)));
   let width = -GUTTER;
@@ -51,11 +53,11 @@ export function stack(rows: Block[][], room: Size) {
   return { width, height, wayOf };
 }
 
-function bandsOf(rows: Block[][]): Band[] {
+function bandsOf(rows: Block[][], ease: number): Band[] {
   let bottom = 0;
   return rows.map((blocks) => {
     const sideways = Math.max(0, ...blocks.flatMap(({ ins }) => ins.map((hop) => Math.abs(endOf(hop) - startOf(hop)))));
-    const top = bottom + clamp(Math.floor(2 * Math.sqrt(sideways)), LEAST_BEND, MOST_BEND);
+    const top = bottom + clamp(Math.floor(Math.sqrt(ease * sideways)), LEAST_BEND, MOST_BEND);
     const y = top + Math.max(...blocks.map(({ neck }) => neck));
     for (const block of blocks) block.y = y;
     bottom = y + Math.max(...blocks.map(({ height }) => height));

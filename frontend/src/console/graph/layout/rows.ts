@@ -2,6 +2,8 @@
 
 import { Block, connect, GAP, kept, type Link, type Pin, pin, sortedBy, widthOf } from "./blocks.js";
 
+/** More lanes than these would leave no room for cards, so the row then takes any width. */
+const MOST_TRUNKS = 40;
 /** More links than these join a trunk one after the other, and need not arrive together. */
 const MOST_THAT_MEET = 3;
 
@@ -62,7 +64,8 @@ function schedule(blocks: Block[], trunks: Map<Link, Trunk>, room: number): Bloc
     let taken = 1;
     for (let more = 2; more <= row.length && widthOf(row.slice(0, more)) <= room; more += 1)
       if (fits(row.slice(0, more))) taken = more;
-    add(row.slice(0, taken));
+    const isTangled = new Set(open.map((link) => trunks.get(link))).size > MOST_TRUNKS;
+    add(isTangled ? row : row.slice(0, taken));
     waiting = waiting.filter((block) => block.row < 0);
   }
   add(blocks.filter(({ kind }) => kind === "exit"));
