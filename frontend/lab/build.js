@@ -2,7 +2,7 @@
 // The tools are those of the folder above. The packages here only give types: JupyterLab supplies their code.
 
 import { createHash } from "node:crypto";
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
@@ -58,3 +58,7 @@ mkdirSync(join(folder, "static"), { recursive: true });
 writeFileSync(join(folder, load), code);
 writeFileSync(join(folder, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
 writeFileSync(join(folder, "install.json"), `${JSON.stringify(install, null, 2)}\n`);
+
+// The settings of a plugin are found by its id, "streamweave-lab:runs".
+mkdirSync(join(folder, "schemas", name), { recursive: true });
+copyFileSync(join(here, "settings.json"), join(folder, "schemas", name, "runs.json"));

@@ -1,4 +1,4 @@
-"""The side panel, the tab, the light, the launcher's card and saved pictures, in JupyterLab and Jupyter Notebook."""
+"""The side panel, the tab, the light, notifications, the launcher's card and saved pictures, in Lab and Notebook."""
 
 from __future__ import annotations
 
@@ -34,6 +34,28 @@ display(run, run["count"])
 """
 FAILING = "bad = sw.Graph('bad', sw.Replay('r', ['<b>']) >> sw.Map('m', abs) >> sw.Count('c')).start()"
 OTHER = "sw.Graph('steady', sw.Replay('r', range(4321)) >> sw.Count('other')).start();"
+AGEING = """
+import asyncio, time
+import streamweave_lab as sw
+
+gate = asyncio.Event()
+
+async def orders():
+    await gate.wait()
+    while True:
+        yield {"at": time.time() - 3 * 3600}
+        await asyncio.sleep(0.05)
+
+path = sw.Replay("orders", orders(), time="at") >> sw.Count("archive")
+sw.Graph("ageing", path, max_age={"archive": "1h"}).start()
+"""
+
+TOAST = ".Toastify__toast"
+CLOSE_TABS = "() => [...jupyterapp.shell.widgets('main')].forEach((tab) => tab.hasClass('sw-lab-tab') && tab.dispose())"
+EXECUTE = """([path, code]) => {
+    const panel = [...jupyterapp.shell.widgets("main")].find((each) => each.context?.path === path);
+    panel.sessionContext.session.kernel.requestExecute({ code });
+}"""
 
 LATE_WIDGETS = """
 // The kernel's widgets arrive while the widget manager pauses between two looks, and that pause outlasts its patience.
@@ -82,7 +104,7 @@ def close(book: Notebook) -> None:
 
 
 def test_the_run_of_a_closed_notebook_is_found_opened_in_a_tab_and_drained(lab: Lab) -> None:
-    book = lab.open([STEADY + FAILING, "await run.done();"], height=800)
+    book = lab.open([STEADY + FAILING, f"await run.done()\n{FAILING.replace('bad', 'worse')}"], height=800)
     book.run(0)
     book.run(1, wait=False)
     close(book)
@@ -104,10 +126,72 @@ def test_the_run_of_a_closed_notebook_is_found_opened_in_a_tab_and_drained(lab: 
     press(page.locator(".jp-Dialog"), "Drain")
     row.get_by_text("Drained").wait_for()
     page.locator(".sw-lab-tab").get_by_text("Drained").first.wait_for()
+    press(page.locator(TOAST, has_text=f"worse in {book.file} has failed"), "Show")
+    expect(page.locator(".sw-lab-tab[data-sw-fill]", has_text="worse").locator(".sw-pill")).to_contain_text("Failed")
     assert book.problems == []
-    close(book)
+    page.evaluate(CLOSE_TABS)
     reopen(book)
     book.shut_down()
+
+
+@pytest.mark.long
+def test_a_notebook_that_is_not_in_front_notifies_once_unless_that_is_turned_off(lab: Lab) -> None:
+    book = lab.open([*["#\n" * 40] * 5, AGEING, *["#\n" * 40] * 5], height=800, fresh=True)
+    page, toasts = book.page, book.page.locator(TOAST, has_text=book.file)
+    switch = page.get_by_role("checkbox", name="Notify of failures and findings")
+
+    def execute(code: str) -> None:
+        page.evaluate(EXECUTE, [book.file, code])
+
+    def fail(name: str) -> None:
+        execute(FAILING.replace("bad", name))
+        row_of(book, name).get_by_text("Failed", exact=True).wait_for()
+
+    def leave() -> None:
+        page.evaluate("async () => { await jupyterapp.commands.execute('launcher:create') }")
+
+    def reload() -> None:
+        book.reload()
+        page.locator(".sw-lab-light").click()
+        leave()
+
+    book.run(5)
+    book.show(0)
+    page.locator(".sw-lab-light").click()
+    fail("seen")
+    leave()
+    execute("gate.set()")
+    toasts.get_by_text(f"ageing in {book.file} has a finding: archive has data").wait_for()
+    expect(toasts).to_have_count(1)
+    book.screenshot("lab-notified")
+    press(toasts, "Show")
+    expect(book.cell(5).locator(".sw-pill")).to_be_in_viewport()
+    expect(row_of(book, "ageing")).to_contain_text(re.compile(r"Throughput[\d.]+/.*Data age3.*Old data: archive"))
+    row_of(book, "ageing").get_by_text("Old data").click()
+    for theme in ("dark", "light"):
+        book.theme(theme)
+        book.screenshot(f"lab-findings-{theme}")
+        assert findings(page, ".sw-lab-panel") == []
+    book.save()
+
+    reload()
+    fail("told")
+    expect(toasts).to_have_text([re.compile("told in .* has failed")])
+    press(toasts, "Turn off")
+    expect(switch).not_to_be_checked()
+    reopen(book)
+    reload()
+    fail("untold")
+    expect(switch).not_to_be_checked()
+    switch.click()
+    page.wait_for_function("() => jupyterapp.commands.isToggled('streamweave:notify')")
+    fail("again")
+    expect(toasts).to_have_text([re.compile("again in .* has failed")])
+    reopen(book)
+    expect(toasts).to_have_count(0)
+    assert book.problems == []
+    page.evaluate("() => jupyterapp.shell.currentWidget.sessionContext.shutdown()")
+    book.close()
 
 
 @pytest.mark.long

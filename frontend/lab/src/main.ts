@@ -4,10 +4,12 @@ import { ILabShell, ILayoutRestorer, type JupyterFrontEndPlugin } from "@jupyter
 import { ICommandPalette } from "@jupyterlab/apputils";
 import { ILauncher } from "@jupyterlab/launcher";
 import { INotebookTracker, type NotebookPanel } from "@jupyterlab/notebook";
+import { ISettingRegistry } from "@jupyterlab/settingregistry";
 import { IStatusBar } from "@jupyterlab/statusbar";
 import { element } from "./dom.js";
 import style from "./lab.css";
 import { light } from "./light.js";
+import { NOTIFY, Notifier } from "./notify.js";
 import { watchOutputs } from "./outputs.js";
 import { showIfOverlooked } from "./overlooked.js";
 import { RunsPanel } from "./panel.js";
@@ -23,15 +25,16 @@ document.head.append(element("style", "style", style));
 
 const runs: JupyterFrontEndPlugin<void> = {
   id: "streamweave-lab:runs",
-  description: "Shows the runs of all kernels in a side panel, in tabs and in the status bar.",
+  description: "Shows the runs of all kernels in a side panel, in tabs, in the status bar and in notifications.",
   autoStart: true,
-  optional: [ILabShell, ILayoutRestorer, ICommandPalette, IStatusBar],
+  optional: [ILabShell, ILayoutRestorer, ICommandPalette, IStatusBar, ISettingRegistry],
   activate(
     app,
     lab: ILabShell | null,
     restorer: ILayoutRestorer | null,
     palette: ICommandPalette | null,
     bar: IStatusBar | null,
+    registry: ISettingRegistry | null,
   ) {
     const known = new Runs();
     const panel = new RunsPanel(app, known);
@@ -50,6 +53,12 @@ const runs: JupyterFrontEndPlugin<void> = {
       addBrowserTabs(app, known);
       app.shell.add(item, "menu", { rank: 10_500 });
     }
+    // What is in front is known only when the layout has been restored.
+    void Promise.all([registry?.load(runs.id), app.restored, app.serviceManager.ready]).then(([settings]) => {
+      if (!settings) return;
+      new Notifier(app, known, settings);
+      palette?.addItem({ command: NOTIFY, category });
+    });
   },
 };
 

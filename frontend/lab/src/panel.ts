@@ -1,13 +1,15 @@
-// The side panel: the runs of each kernel, with their state and buttons.
+// The side panel: the runs of each kernel, with their state, figures, findings and buttons.
 
 import type { JupyterFrontEnd } from "@jupyterlab/application";
 import { Dialog, showDialog, showErrorMessage } from "@jupyterlab/apputils";
 import { Widget } from "@lumino/widgets";
 import { button, element, icon, list, setText, type View } from "./dom.js";
+import { NOTIFY } from "./notify.js";
 import { QUICKSTART } from "./quickstart.js";
-import type { KernelRuns, Run, Runs, Verb } from "./runs.js";
+import type { Figure, Finding, KernelRuns, Run, Runs, Verb } from "./runs.js";
 import { askKernel, messageOf } from "./server.js";
-import { OPEN } from "./tab.js";
+import { OPEN, targetOf } from "./tab.js";
+import { leadTo, sessionOf } from "./whereabouts.js";
 
 const VERBS: Record<Verb, { label: string; warning?: string }> = {
   pause: { label: "Pause" },
@@ -25,6 +27,38 @@ const VERBS: Record<Verb, { label: string; warning?: string }> = {
   stop: { label: "Stop", warning: "The run ends now. Items in flight are dropped and counted for each edge." },
 };
 
+function figureView({ name }: Figure): View<Figure> {
+  const value = element("strong", "value");
+  const node = element("div", "figure", element("span", "quiet", name), value);
+  const update = (figure: Figure) => {
+    setText(value, figure.value);
+    node.title = figure.detail;
+  };
+  return { node, update };
+}
+
+function findingView({ title }: Finding): View<Finding> {
+  const sentence = element("p", "sentence");
+  const node = element("details", "finding", element("summary", "cause", title), sentence);
+  return { node, update: ({ text }) => setText(sentence, text) };
+}
+
+/** It appears once the settings are loaded. */
+function notifySwitch({ commands }: JupyterFrontEnd): HTMLElement {
+  const box = Object.assign(document.createElement("input"), { type: "checkbox" });
+  const words = element("span", "words");
+  const label = element("label", "switch", box, words);
+  const update = () => {
+    label.hidden = !commands.hasCommand(NOTIFY);
+    box.checked = commands.isToggled(NOTIFY);
+    setText(words, commands.label(NOTIFY));
+  };
+  box.addEventListener("change", () => commands.execute(NOTIFY).then(update));
+  commands.commandChanged.connect((_, { id }) => id === NOTIFY && update());
+  update();
+  return label;
+}
+
 export class RunsPanel extends Widget {
   constructor(
     private app: JupyterFrontEnd,
@@ -40,7 +74,7 @@ export class RunsPanel extends Widget {
     const sentence = element("p", "quiet");
     const quickstart = button("Open the quickstart", () => app.commands.execute(QUICKSTART));
     const empty = element("div", "empty", sentence, quickstart);
-    this.node.append(element("h2", "title", this.title.caption), kernels, empty);
+    this.node.append(element("h2", "title", this.title.caption), kernels, empty, notifySwitch(app));
     const show = list<KernelRuns>(
       kernels,
       ({ id }) => id,
@@ -68,7 +102,7 @@ export class RunsPanel extends Widget {
 
   private kernelView(id: string): View<KernelRuns> {
     const { sessions } = this.app.serviceManager;
-    const session = () => [...sessions.running()].find((each) => each.kernel?.id === id);
+    const session = () => sessionOf(this.app, id);
     if (!session()) void sessions.refreshRunning(); // another page has started it
     const name = button("", () => this.app.commands.execute("docmanager:open", { path: session()?.path }), "notebook");
     const problem = element("p", "silent");
@@ -93,17 +127,23 @@ export class RunsPanel extends Widget {
     };
   }
 
-  private runView(kernel: string, { key, name, series }: Run): View<Run> {
+  private runView(kernel: string, listed: Run): View<Run> {
+    const { key, name } = listed;
+    const target = targetOf(kernel, listed);
     let late: Run["late"];
-    const title = element("strong", "name", name);
+    const title = button(name, () => leadTo(this.app, target), "name");
+    const figures = element("div", "figures");
+    const findings = element("div", "findings");
+    const showFigures = list(figures, (figure) => figure.name, figureView);
+    const showFindings = list(findings, (finding) => finding.id, findingView);
     const state = element("span", "state");
     const facts = element("p", "quiet");
     const why = element("p", "why");
     const note = element("p", "note");
-    title.title = name;
+    title.title = `Show the console of ${name}`;
     note.setAttribute("role", "status");
     const verbs = element("span", "verbs");
-    const open = button("Open in a tab", () => this.app.commands.execute(OPEN, { kernel, run: key, name, series }));
+    const open = button("Open in a tab", () => this.app.commands.execute(OPEN, target));
     const dismiss = button("Dismiss", () => {
       this.node.focus({ preventScroll: true }); // the button is about to go
       return this.ask(kernel, `Dismiss ${name}`, { do: "dismiss", run: key });
@@ -129,7 +169,7 @@ export class RunsPanel extends Widget {
       },
     );
     return {
-      node: element("li", "run", element("div", "head", title, state), facts, why, buttons, note),
+      node: element("li", "run", element("div", "head", title, state), facts, figures, why, findings, buttons, note),
       update: (run) => {
         late = run.late;
         state.dataset.tone = run.tone;
@@ -139,6 +179,9 @@ export class RunsPanel extends Widget {
         setText(facts, run.facts);
         setText(why, run.why);
         setText(note, run.note);
+        why.dataset.tone = run.tone;
+        showFigures(run.figures ?? []);
+        showFindings(run.findings ?? []);
         show(run.verbs);
       },
     };

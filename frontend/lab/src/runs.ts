@@ -7,6 +7,19 @@ import { messageOf, request } from "./server.js";
 export type Verb = "pause" | "resume" | "suspend" | "drain" | "stop";
 export type Tone = "failed" | "trouble" | "running" | "paused" | "ended";
 
+export interface Figure {
+  name: string;
+  value: string;
+  detail: string;
+}
+
+export interface Finding {
+  /** It stays the same while the figures in the text change. */
+  id: string;
+  title: string;
+  text: string;
+}
+
 export interface Run {
   key: string;
   name: string;
@@ -17,6 +30,10 @@ export interface Run {
   tone: Tone;
   why: string;
   facts: string;
+  /** An older package in the kernel gives none of these three. */
+  started?: number | null;
+  figures?: Figure[];
+  findings?: Finding[];
   note: string;
   verbs: Verb[];
   /** Why a drain with the usual time limit would drop items, and the seconds that are enough. */

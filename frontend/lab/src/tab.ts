@@ -8,15 +8,16 @@ import type { Kernel, KernelMessage } from "@jupyterlab/services";
 import { Widget } from "@lumino/widgets";
 import { element, icon } from "./dom.js";
 import { Model, type Opened } from "./model.js";
-import type { Runs } from "./runs.js";
+import type { Run, Runs } from "./runs.js";
 import { askKernel, messageOf, NotYet } from "./server.js";
 
 export const OPEN = "streamweave:open-run";
 
-type Target = { kernel: string; run: string; name: string; series?: string };
+export type Target = { kernel: string; run: string; name: string; series?: string };
 
 const seriesOf = ({ series, name }: { series?: string; name: string }) => series ?? name;
-const idOf = (target: Target) => `streamweave-run-${target.kernel}-${encodeURIComponent(seriesOf(target))}`;
+export const targetOf = (kernel: string, { key, name, series }: Run): Target => ({ kernel, run: key, name, series });
+export const idOf = (target: Target) => `streamweave-run-${target.kernel}-${encodeURIComponent(seriesOf(target))}`;
 
 class RunTab extends Widget {
   private failed = false;

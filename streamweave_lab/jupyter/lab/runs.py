@@ -18,11 +18,14 @@ from streamweave_lab.engine.protocol import Run, Verb
 from streamweave_lab.engine.registry import runs
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.http.client.attached import attached
+from streamweave_lab.jupyter.lab.rate import Rate
 from streamweave_lab.showing import duration, how_many, show_error, show_text
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED, ending
 from streamweave_lab.status.findings import USUAL_TIMEOUT, drain_warning, enough_seconds
+from streamweave_lab.status.signals.figures import Finding
+from streamweave_lab.status.signals.overview import Figure, overview
 
 _BUTTONS: dict[str, tuple[Verb, ...]] = {  # by the state of the run
     "created": ("stop",),
@@ -43,6 +46,7 @@ class _Entry:
     note: str = ""
     """The outcome of the last press of a button, as the row shows it."""
     dismissed: bool = False
+    rate: Rate = field(default_factory=Rate)
 
 
 _ENTRIES: WeakKeyDictionary[object, _Entry] = WeakKeyDictionary()
@@ -117,6 +121,7 @@ def _row(run: Run, entry: _Entry, status: Status) -> dict[str, Any]:
     word, tone, why = _state(status)
     items = sum(node.items_out.get("out", 0) for node in status.nodes if node.role == "source")
     facts = [f"{how_many(items, 'item')} read", f"up {duration(status.uptime)}", _place(run, status)]
+    is_live = status.state not in ENDED and status.stale_seconds is None
     return {
         "key": entry.key,
         "name": run.name,
@@ -126,9 +131,29 @@ def _row(run: Run, entry: _Entry, status: Status) -> dict[str, Any]:
         "tone": tone,
         "why": why,
         "facts": " · ".join(filter(None, facts)),
+        "started": status.started_at,
+        "figures": [each._asdict() for each in _figures(status, entry.rate, items)] if is_live else [],
+        "findings": [_finding(each) for each in status.findings] if is_live else [],
         "note": entry.note,
         "verbs": _buttons(status),
         "late": _drain_timeout_warning(status),
+    }
+
+
+def _figures(status: Status, rate: Rate, items: int) -> list[Figure]:
+    """Return the rate and, if the run has one, the data age."""
+    ages = [each._replace(name="Data age") for each in overview(status) if each.name == "data age"]
+    return [Figure("Throughput", rate.text_after(status.uptime, items), "items that the sources read"), *ages]
+
+
+def _finding(finding: Finding) -> dict[str, str]:
+    """Return a finding. Its id has neither figures nor times, so that a page notifies of it only once."""
+    limit = finding.limit if finding.cause == "near limit" else None  # growing state names whichever is nearest
+    place = finding.node or limit
+    return {
+        "id": repr((finding.cause, finding.node, limit)),
+        "title": finding.cause.capitalize() + (f": {place}" if place else ""),
+        "text": f"{finding.sentence}.",
     }
 
 
@@ -159,7 +184,7 @@ def _state(status: Status) -> tuple[str, str, str]:
         return status.state.capitalize(), "paused" if status.state == "paused" else "running", waits
     if not status.ready:
         return "Not ready", "trouble", "; ".join(status.reasons)
-    return "Running", "running", waits
+    return "Running", "trouble" if status.findings else "running", waits
 
 
 def _place(run: Run, status: Status) -> str:
