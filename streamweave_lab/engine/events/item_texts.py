@@ -9,7 +9,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from pydantic import BaseModel
+
 from streamweave_lab.config.secrets import Secrets
+from streamweave_lab.engine.events.item_cells import ItemCell, cells_of
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item, redact_traceback, show_item
 from streamweave_lab.showing import LONGEST, cut_to, show_briefly, show_text
 from streamweave_lab.tracebacks.own_line import end_of
@@ -29,13 +32,14 @@ class ItemTexts:
 
     def item(self, port: str, item: Any, limit: int = LONGEST) -> str:
         """Return at most `limit` characters about an item at a port."""
-        draft_limit = limit + _LONGEST_SECRET if self.secrets.any else limit  # `any`: there are secrets
-        if self.redact is show_item:  # nothing is redacted
-            return self._mask_and_cut(show_briefly(item, draft_limit), limit)
-        shown = redact_item(self.redact, port, item)
-        # The `str` of a container is its `repr`, which `show_briefly` writes without going through all of it.
-        write = show_briefly if type(shown) in (dict, list, tuple) else show_text
-        return self._mask_and_cut(write(shown, draft_limit), limit)
+        return self._text(self._redacted(port, item), limit)
+
+    def row(self, port: str, item: Any, limit: int) -> tuple[str, tuple[ItemCell, ...]]:
+        """Return the same text as `item`, and the fields of the item for a table."""
+        shown = self._redacted(port, item)
+        # What `redact` returns is shown by its `str`, and one that a user has written may leave out fields.
+        may_split = self.redact is show_item or type(shown).__str__ in (object.__str__, BaseModel.__str__)
+        return self._text(shown, limit), cells_of(shown, self.secrets.hide, _LONGEST_SECRET) if may_split else ()
 
     def error(self, error: BaseException) -> str:
         """Return the class and the beginning of the text of an error."""
@@ -44,6 +48,15 @@ class ItemTexts:
     def traceback(self, error: BaseException) -> str:
         """Return the end of the traceback of an error, with the user's line."""
         return end_of(self.secrets.hide(redact_traceback(self.redact, error)), _MAX_TRACEBACK_CHARACTERS)
+
+    def _redacted(self, port: str, item: Any) -> Any:
+        return item if self.redact is show_item else redact_item(self.redact, port, item)
+
+    def _text(self, shown: Any, limit: int) -> str:
+        draft_limit = limit + _LONGEST_SECRET if self.secrets.any else limit  # `any`: there are secrets
+        # The `str` of a container is its `repr`, which `show_briefly` writes without going through all of it.
+        write = show_briefly if self.redact is show_item or type(shown) in (dict, list, tuple) else show_text
+        return self._mask_and_cut(write(shown, draft_limit), limit)
 
     def _mask_and_cut(self, text: str, limit: int) -> str:
         return cut_to(self.secrets.hide(text), limit)

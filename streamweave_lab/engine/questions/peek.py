@@ -1,4 +1,4 @@
-"""Follow the latest items of a port, as text, for the console's item list and for GET /items.
+"""Follow the latest items of a port, as text, for the console's table and for GET /items.
 
 A *reader* is one viewer with a name of its own. It asks the same `Peek` again and again, and each answer has the items
 that have passed since its last question. Its first question attaches a listener to the port. A reader that stops asking
@@ -23,6 +23,7 @@ from operator import length_hint
 from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
 from streamweave_lab.clock import Clock
+from streamweave_lab.engine.events.item_cells import ItemCell
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners, outputs_by_port
@@ -68,6 +69,8 @@ class PeekedItem:
 
     text: str
     time: float | None
+    cells: tuple[ItemCell, ...] = ()
+    """Its first fields; empty if it has none."""
 
 
 @dataclass(frozen=True)
@@ -93,7 +96,7 @@ class Peek(Question[Peeked]):
     port: str
     """Such as "parse.out"; empty if the reader wants nothing any more."""
     text: str = ""
-    """Only items whose text contains this, in upper or lower case."""
+    """Only items whose text or cells contain this, in upper or lower case."""
 
     @classmethod
     def read(cls, fields: Mapping[str, Any]) -> Self:
@@ -252,10 +255,10 @@ class Reader(_LatestItems):
             self._budget.end()
 
     def _keep_if_matching(self, item: Any, time: float | None) -> None:
-        text = self._texts.item(self.peek.port, item, LONGEST_ITEM)
-        if self._search_text in text.lower():
+        text, cells = self._texts.row(self.peek.port, item, LONGEST_ITEM)
+        if self._search_text in text.lower() or any(self._search_text in cell.text.lower() for cell in cells):
             finite_time = float(time) if time is not None and isfinite(time) else None
-            self._matches.append(PeekedItem(text, finite_time))
+            self._matches.append(PeekedItem(text, finite_time, cells))
 
     def _candidates(self, items: list[Any]) -> Sequence[int]:
         """Return the indexes of the items that may match.

@@ -1,4 +1,4 @@
-"""Serve the console's *drawer*, the side panel that opens when a user clicks a node, a port or an edge.
+"""Serve the console's *drawer*, the panel that opens when a user clicks a node, a port or an edge.
 
 An open drawer subscribes to any of these: the latest items of a port (a *peek*), the *refusals* of some nodes (the
 errors that items have caused, by kind), and the *splits* of a source (its files or partitions). It repeats the
@@ -176,7 +176,7 @@ class DrawerService:
         view.retry_at = 0.0
         if not peeked.passed and not had_problem:  # no item has passed the port, and there is no message to take back
             return {}
-        return vars(peeked) | {"items": [(item.text, item.time) for item in peeked.items]}
+        return vars(peeked) | {"items": [(item.text, item.time, item.cells) for item in peeked.items]}
 
     def _changed_refusals(self, view: _View, node: str) -> list[dict[str, Any]]:
         """Return the fields that have changed in each kind of error, so that a traceback is sent only once."""

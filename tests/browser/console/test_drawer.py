@@ -32,7 +32,7 @@ def test_the_drawer_shows_refusals_items_steps_and_settings(lab: Lab) -> None:
     book.run(0)
     console = live(book)
     drawer = console.locator(".sw-drawer")
-    rows = drawer.locator(".sw-drawer-items li")
+    rows = drawer.locator(".sw-drawer-items .sw-item")
 
     def choose(name: str) -> None:
         console.locator(f".sw-drawing [data-name='{name}']").press("Enter")
@@ -54,7 +54,9 @@ def test_the_drawer_shows_refusals_items_steps_and_settings(lab: Lab) -> None:
     drawer.locator("mark").first.wait_for(timeout=60_000)
     sees("found in", "filter")
     assert all("HNL" in row for row in rows.all_inner_texts())
-    drawer.get_by_text("Pause list").click()
+    drawer.get_by_role("columnheader", name="carrier").wait_for()
+    rows.first.click()  # this pauses the list
+    sees("'HNL'", "whole")
     book.run(1)
     book.show(0)
     drawer.get_by_text("Go live").click()
@@ -73,7 +75,7 @@ def test_the_drawer_shows_refusals_items_steps_and_settings(lab: Lab) -> None:
     sees("holds this key")
     assert drawer.locator(".sw-state-key .sw-drawer-code").all_inner_texts() == ["'UA'"]
     drawer.get_by_role("button", name="Its items").click()
-    drawer.locator("mark", has_text="'UA'").first.wait_for()
+    drawer.locator("mark", has_text="UA").first.wait_for()
     drawer.get_by_role("tab", name="State").click()
     choose("parse")
     drawer.get_by_role("tab", name="Profile").click()

@@ -1,11 +1,14 @@
 """Following the items of a port: complete while it can be, honest when it cannot, and free while nobody asks."""
 
 import asyncio
+from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
+from typing import NamedTuple
 
+import numpy as np
 import pandas as pd
 import pytest
-from pydantic import SecretStr
+from pydantic import BaseModel, Field, SecretStr, TypeAdapter
 
 import streamweave_lab as sw
 from streamweave_lab.config.secrets import Secrets
@@ -138,3 +141,75 @@ def test_readers_are_limited_and_connect_no_port():
         await run.stop()
 
     run_virtual(main())
+
+
+@dataclass
+class Sale:
+    n: int
+    pin: str = field(default="1234", repr=False)
+
+
+class SaleModel(BaseModel):
+    n: int
+    pin: str = Field("1234", repr=False)
+
+
+class SaleTuple(NamedTuple):
+    n: int
+
+
+class Discreet(Sale):
+    def __repr__(self):
+        return "a sale"
+
+
+class DiscreetInText(Sale):
+    def __str__(self):
+        return "a sale"
+
+
+class Proxy:
+    @property
+    def __class__(self):
+        raise RuntimeError("not bound")
+
+
+def cells(item, **options):
+    return {name: text for name, text, _ in read([item], **options).items[0].cells}
+
+
+@pytest.mark.parametrize("item", [{"n": 7}, {"n": np.int64(7)}, Sale(7), SaleModel(n=7), SaleTuple(7)])
+def test_an_item_has_a_cell_for_each_field_that_its_repr_shows(item):
+    assert read([item]).items[0].cells == (("n", "7", True),)
+
+
+def test_cells_are_short_lines_and_windows_have_times():
+    item = {"a": None, "b": "", 3: "x\n\ud800", "d": "y" * 10**6, "e": date(2024, 3, 1)}
+    assert cells(item) == {"a": "None", "b": "''", "3": "x  ", "d": "y" * 99 + "…", "e": "2024-03-01"}
+    assert cells(sw.WindowResult("k", 0, 60, 1.5)) == {"key": "k", "start": "0 s", "end": "60 s", "value": "1.5"}
+    assert cells(2.5) == {"value": "2.5"}
+
+
+def test_a_text_that_looks_like_a_row_and_objects_that_keep_their_fields_to_themselves_have_no_cells():
+    assert [cells(item) for item in ("{'n': 7}", Discreet(7), Proxy())] == [{}, {}, {}]
+
+
+def test_a_wide_item_is_cut_and_found_by_any_cell_that_is_shown():
+    assert len(cells({f"f{n}": f"v{n}" for n in range(5000)}, text="v35")) == 41
+
+
+def test_no_cell_has_a_secret_or_a_part_of_one():
+    item = {"sesame": ["sesame"], "cut": "x" * 95 + "sesame", "Authorization": "Bearer sesa" + "1b" * 10}
+    assert len(shown := cells(item)) == 3
+    assert "sesa" not in str(shown)
+
+
+def test_cells_have_only_what_redact_returns():
+    item = {"n": 7, "card": 4111}
+    assert cells(item, redact=lambda _, row: {"n": row["n"]}) == {"n": "7"}
+    assert cells(item, redact=lambda _, row: row["missing"]) == {}
+    assert cells(item, redact=lambda _, row: DiscreetInText(row["card"])) == {}
+
+
+def test_the_answer_of_a_server_that_sends_no_cells_is_read():
+    assert TypeAdapter(Peeked).validate_python({"items": [{"text": "7", "time": None}]}).items[0].cells == ()

@@ -21,7 +21,7 @@ SETTINGS = {"do": "drawer-settings", "id": "2", "node": "parse"}
 
 
 def drawn(items=1_000_000):
-    parse = sw.Map("parse", lambda n: f"row {n} has {12 // (n % 3)}")
+    parse = sw.Map("parse", lambda n: {"said": f"row {n} has {12 // (n % 3)}"})
     rows = sw.Replay("rows", range(items), every=0.01)
     return sw.Graph("drawn", rows >> parse >> sw.Count("good"), parse.error >> sw.Count("bad"))
 
@@ -43,7 +43,9 @@ def test_a_drawer_gets_matching_items_refusals_and_settings(where):
         def news(field):
             return json.loads(json.dumps(service.updates())).get("drawer", {}).get("v", {}).get(field)
 
-        assert all(text.endswith("has 6'") for text, _ in await until(lambda: news("items")))
+        for text, _, cells in await until(lambda: news("items")):
+            assert text.endswith("has 6'}")
+            assert [(name, value[-5:], is_number) for name, value, is_number in cells] == [("said", "has 6", False)]
         assert (await until(lambda: news("refusals")))[0]["kind"] == "ZeroDivisionError"
         service.handle(SETTINGS)
         assert (await until(lambda: sent[-1].get("settings")))["arguments"]["f"] == "lambda"

@@ -1,7 +1,9 @@
 import { expect, test, vi } from "vitest";
 import type { Content, Fields, GraphNode } from "../messages.js";
+import { plain } from "../names.js";
 import { heldBack } from "./frontier.js";
-import { tallyText } from "./items.js";
+import { tallyText } from "./items/tab.js";
+import { topOf } from "./place.js";
 import { restText } from "./splits.js";
 import { textToWatch } from "./state.js";
 import { subjectOf } from "./subject.js";
@@ -32,13 +34,24 @@ test.each([
   [[9, 9, 9, 5], 0, "x.y holds it back: it keeps 4 items"],
   [[9, 9, 9, 5], 7, "good holds it back, with 7 items"],
 ])("frontiers %j with %i queued are explained", (frontiers, queued, said) => {
-  expect(heldBack(shape, { frontiers, newest: 10, queued: [0, 0, queued], held: [0, 0, 4] }, 3)).toContain(said);
+  expect(plain(heldBack(shape, { frontiers, newest: 10, queued: [0, 0, queued], held: [0, 0, 4] }, 3))).toContain(said);
 });
 
 test("the frontier behind a step that sets the time does not lead to a source", () => {
   const nodes = shape.nodes.map((each) => ({ ...each, sets_time: each.name === "x.y" }));
   const frame = { frontiers: [NaN, 99, 5, 5], newest: 10, queued: [0, 0, 0], held: [0, 0, 0] };
-  expect(heldBack({ ...shape, nodes }, frame, 3)).toContain("x.y holds it back: it sets the event time");
+  expect(plain(heldBack({ ...shape, nodes }, frame, 3))).toContain("x.y holds it back: it sets the event time");
+});
+
+test.each([
+  ["at home below a short drawing", 300, 100, true, 300],
+  ["at the lower edge of the view in a tall drawing", 1500, 100, true, 500],
+  ["above a node at that edge", 1500, 700, true, 384],
+  ["below that node once it has been there", 1500, 700, false, 756],
+  ["below a node that is out of view", 1500, 1000, true, 1056],
+])("the drawer is %s", (_, bottom, top, mayBeAbove, expected) => {
+  const scene = { view: { top: 0, bottom: 800 }, drawing: { top: 50, bottom }, node: { top, bottom: top + 40 } };
+  expect(topOf({ ...scene, height: 300 }, mayBeAbove)).toBe(expected);
 });
 
 test.each([true, false])("a list is called a sample only if items were left out", (searching) => {

@@ -1,11 +1,13 @@
-// The drawer next to the graph: the data of the chosen node, port or edge.
+// The drawer below the drawing: the data of the chosen node, port or edge.
 
 import "./drawer.css";
 import { MOST_LINES, rateChart } from "../../shared/chart.js";
 import { button, h, type Part, setText, setVisible } from "../dom.js";
 import { editOf, findingsAt } from "../findings.js";
 import { count, counted } from "../format.js";
+import { nodeOf } from "../layout.js";
 import type { Link } from "../link.js";
+import { joined, linkWriter, type Words, type Writer } from "../names.js";
 import type { Selection } from "../selection.js";
 import { endText } from "../servers.js";
 import { nodeShards } from "../shards.js";
@@ -15,9 +17,10 @@ import type { Store } from "../store.js";
 import { tabs } from "../tabs.js";
 import { workOf } from "../tones.js";
 import { frontierText } from "./frontier.js";
-import { itemsTab, type Search } from "./items.js";
+import { itemsTab, type Search } from "./items/tab.js";
 import { hasLateItems, lateTab } from "./late.js";
 import { latencyTab } from "./latency.js";
+import { Place } from "./place.js";
 import { profileTab } from "./profile.js";
 import { refusedBy, refusedTab } from "./refused.js";
 import { nodeSettings } from "./settings.js";
@@ -27,7 +30,6 @@ import { type Subject, subjectOf } from "./subject.js";
 import { Subscription, type Want } from "./subscription.js";
 
 const OF_EARLIER_RUN = "Refused and Flow show the earlier run. The other tabs show the latest one.";
-const LEAST_SEEN = 330; // pixels: the heading, the tabs and the first answer
 
 export function drawerPanel(link: Link, store: Store, selection: Selection): Required<Part> {
   const subscription = new Subscription(link);
@@ -59,6 +61,8 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
     hidden: true,
     onkeydown,
   });
+  const place = new Place(element);
+  const write = linkWriter(store, selection);
   const subscribe = () =>
     onScreen && !document.hidden ? subscription.want(wanted[0], wanted[1]) : subscription.want();
   const update = () => {
@@ -71,15 +75,20 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
       const opens = current !== null && current !== opened;
       opened = current;
       sheet = null;
-      opener = document.activeElement as HTMLElement | null;
-      sheet = current && sheetOf(link, subjectOf(store.topology, current), { want, redraw: update, shut }, current.tab);
+      const focused = document.activeElement as HTMLElement | null;
+      const isFromInside = element.contains(focused);
+      if (isFromInside)
+        element.focus({ preventScroll: true }); // the link that has the focus is about to go
+      else opener = focused;
+      sheet =
+        current &&
+        sheetOf(link, subjectOf(store.topology, current), { want, redraw: update, shut, write }, current.tab);
       element.replaceChildren(sheet?.element ?? "");
       setVisible(element, sheet !== null);
-      // Below a tall graph it would open unseen. A choice in a table must not scroll that table away.
-      if (opens && !opener?.closest(".sw-tabs") && element.getBoundingClientRect().top > innerHeight - LEAST_SEEN) {
-        element.scrollIntoView({ block: "nearest" });
-      }
+      // A choice in a table must not scroll that table away.
+      if (opens) place.open(isFromInside || !opener?.closest(".sw-tabs"));
     }
+    place.update();
     wanted = [];
     sheet?.update();
     subscribe();
@@ -92,6 +101,7 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
   document.addEventListener("visibilitychange", subscribe);
   const close = () => {
     observer.disconnect();
+    place.close();
     document.removeEventListener("visibilitychange", subscribe);
     sheet?.close?.();
     subscription.close();
@@ -103,9 +113,10 @@ interface Controls {
   want: Want;
   redraw(): void;
   shut(): void;
+  write: Writer;
 }
 
-function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls, first?: string): Part {
+function sheetOf(link: Link, subject: Subject, { want, redraw, shut, write }: Controls, first?: string): Part {
   const { store } = link;
   const node = store.topology.nodes[subject.node];
   const labels = subject.ports.length ? subject.ports : [subject.name];
@@ -129,12 +140,12 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls,
   const body = tabs(
     [
       { name: "Items", make: () => itemsTab(store, subject, want, redraw, takeSearch) },
-      { name: "Refused", make: () => refusedTab(store, subject, want) },
-      { name: "Late", make: () => lateTab(link, node.name), applies: () => hasLateItems(store, subject.node) },
-      { name: "Latency", make: () => latencyTab(link, subject.node), applies: () => node.role === "sink" },
+      { name: "Refused", make: () => refusedTab(store, subject, want, write) },
+      { name: "Late", make: () => lateTab(link, node.name, write), applies: () => hasLateItems(store, subject.node) },
+      { name: "Latency", make: () => latencyTab(link, subject.node, write), applies: () => node.role === "sink" },
       { name: "State", make: () => stateTab(link, node.name, watch), applies: () => node.role !== "source" },
       { name: "Splits", make: () => splitsTab(store, node.name, want), applies: hasSplits },
-      { name: "Flow", make: () => flowTab(store, subject, ports) },
+      { name: "Flow", make: () => flowTab(store, subject, ports, write) },
       { name: "Profile", make: () => profileTab(link, node.name) },
       { name: "Arguments", make: () => settings },
       { name: "By shard", make: () => nodeShards(store, { node: node.name }), applies: () => store.shards.size > 0 },
@@ -153,7 +164,9 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls,
   else if (isLate) open("Late");
   else if (hasSplits()) open("Splits");
   const title = subject.name.replace(" -> ", " → ");
-  const facts = h("p", { class: "sw-drawer-note" });
+  const facts = h("p", { class: "sw-drawer-note", "data-note": "facts" });
+  const heading = h("strong", { class: "sw-short", title });
+  write(heading, subject.kind === "node" ? title : joined(subject.name.split(" -> ").map(portWords), " → "));
   const columns = h("p", { class: "sw-drawer-note", "data-note": "columns" });
   const outside = h("p", { class: "sw-drawer-note", "data-note": "server" });
   const found = h("p", { class: "sw-drawer-found" });
@@ -161,7 +174,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls,
   const head = h(
     "div",
     { class: "sw-drawer-head" },
-    h("strong", { class: "sw-short", title }, title),
+    heading,
     h("span", { class: "sw-soft sw-short" }, subject.kind === "node" ? node.kind : subject.kind),
     button("Close", "close-drawer", shut),
     facts,
@@ -195,6 +208,11 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls,
     body.close?.();
   };
   return { element: h("div", { class: "sw-drawer-sheet" }, head, body.element), update, close };
+}
+
+function portWords(port: string): Words {
+  const node = nodeOf(port);
+  return [{ node }, port.slice(node.length)];
 }
 
 function factsOf(store: Store, { kind, node, edge }: Subject, ports: number[]): string {
@@ -232,13 +250,13 @@ function factsOf(store: Store, { kind, node, edge }: Subject, ports: number[]): 
   return facts.filter(Boolean).join(" · ") || "no items";
 }
 
-function flowTab(store: Store, { node }: Subject, ports: number[]): Part {
+function flowTab(store: Store, { node }: Subject, ports: number[], write: Writer): Part {
   const frontier = h("p", { class: "sw-drawer-frontier" });
   const chart = rateChart(store, ports.slice(0, MOST_LINES));
   const more =
     ports.length > MOST_LINES && h("p", { class: "sw-drawer-note" }, `The chart has the first ${MOST_LINES} ports.`);
   const update = () => {
-    if (store.last) setText(frontier, frontierText(store.topology, store.last, node, store.over));
+    if (store.last) write(frontier, frontierText(store.topology, store.last, node, store.over));
     chart.update();
   };
   return { element: h("div", {}, chart.element, more, frontier), update, close: () => chart.close() };

@@ -2,13 +2,15 @@
 
 import "./late.css";
 import { adviceList } from "../advice/list.js";
-import { h, type Part, setStyle, setText, setVisible } from "../dom.js";
-import { count, eventTime } from "../format.js";
+import { h, type Part, setStyle, setVisible } from "../dom.js";
+import { count } from "../format.js";
 import { nodeOf } from "../layout.js";
 import type { Link } from "../link.js";
 import type { AdviceRow } from "../messages.js";
+import { naming, type Writer } from "../names.js";
 import type { Store } from "../store.js";
 import { asking, type Reply } from "./asking.js";
+import { ItemTable } from "./items/table.js";
 
 interface Row {
   late_by: string;
@@ -19,6 +21,9 @@ interface Row {
 }
 
 interface Lateness {
+  node: string;
+  /** By source. */
+  lags: Record<string, number>;
   sentence: string;
   rows: Row[];
   samples: { item: string; time: number }[];
@@ -58,13 +63,14 @@ function rowOf({ late_by, items, lag, keeps, is_advised }: Row, most: number): H
   );
 }
 
-export function lateTab(link: Link, node: string): Part {
-  const sentence = h("p", {}, "Asking the run…");
+export function lateTab(link: Link, node: string, write: Writer): Part {
+  const sentence = h("p");
+  write(sentence, "Asking the run…");
   const body = h("tbody");
   const heads = h("tr", {}, ...HEADS.map((head) => h("th", { scope: "col" }, head)), h("td"));
   const table = h("table", { "aria-label": "How late items came", hidden: true }, h("thead", {}, heads), body);
-  const list = h("ol", { class: "sw-drawer-list" });
-  const samples = h("div", { hidden: true }, h("p", { class: "sw-drawer-note" }, "Some late items"), list);
+  const list = new ItemTable("Some late items");
+  const samples = h("div", { hidden: true }, h("p", { class: "sw-drawer-note" }, "Some late items"), list.element);
   const concernsNode = (row: AdviceRow) => row.node === node || Object.hasOwn(row.tuning, node);
   const isOwn = (row: AdviceRow) => row.cause === "late" && concernsNode(row);
   const advice = adviceList(link, isOwn);
@@ -72,20 +78,16 @@ export function lateTab(link: Link, node: string): Part {
   const onReply = ({ found, reason }: Reply<Lateness>) => {
     const selection = getSelection();
     if (selection?.isCollapsed === false && element.contains(selection.anchorNode)) return; // somebody copies
-    setText(sentence, found ? `${found.sentence.replaceAll(" %", "\u00a0%")}.` : `No answer: ${reason}`);
+    write(
+      sentence,
+      found
+        ? naming(`${found.sentence.replaceAll(" %", "\u00a0%")}.`, [found.node, ...Object.keys(found.lags)])
+        : `No answer: ${reason}`,
+    );
     const { rows = [], samples: items = [] } = found ?? {};
     const most = Math.max(...rows.map((row) => row.items));
     body.replaceChildren(...rows.map((row) => rowOf(row, most)));
-    list.replaceChildren(
-      ...items.map(({ item, time }) =>
-        h(
-          "li",
-          {},
-          h("span", { class: "sw-drawer-when" }, `event time ${eventTime(time)}`),
-          h("p", { class: "sw-drawer-code" }, item),
-        ),
-      ),
-    );
+    if (!list.isRead) list.show(items.map(({ item, time }) => [item, time, [["item", item, false]]]));
     setVisible(table, rows.length > 0);
     setVisible(samples, items.length > 0);
   };

@@ -2,10 +2,11 @@
 
 import { figureChart } from "../../shared/chart.js";
 import { barCell, Table } from "../../shared/table.js";
-import { h, type Part, setText, setVisible } from "../dom.js";
+import { h, type Part, setVisible } from "../dom.js";
 import { elapsed, percent } from "../format.js";
 import { sum } from "../frames.js";
 import type { Link } from "../link.js";
+import type { Writer } from "../names.js";
 import { pictured } from "../signals/cells.js";
 import { HOST_CLOCKS, largest, signal } from "../signals/figures.js";
 import { asking } from "./asking.js";
@@ -20,7 +21,7 @@ interface Step {
 const MEANS = "The table has the means of the last minute. Where streams meet, it follows the slowest.";
 const secondsOf = ({ waited, stayed }: Step) => waited + stayed;
 
-export function latencyTab(link: Link, sink: number): Part {
+export function latencyTab(link: Link, sink: number, write: Writer): Part {
   const { store } = link;
   let steps: Step[] = [];
   let refusal = "";
@@ -64,8 +65,10 @@ export function latencyTab(link: Link, sink: number): Part {
     const figures = `Median ${elapsed(signal(store, "sinkMedian", sink))}, p99 ${elapsed(p99)}.`;
     const slowest = steps[largest(steps.map(secondsOf))];
     const place = hasWay && slowest.waited > slowest.stayed ? "waiting for" : "in";
-    const where = hasWay ? `${percent(share(slowest))} of the time is spent ${place} ${slowest.node}.` : refusal;
-    setText(said, p99 >= 0 ? `${figures} ${where}` : "No latency was measured in the last minute.");
+    const where = hasWay
+      ? [`${percent(share(slowest))} of the time is spent ${place} `, { node: slowest.node }, "."]
+      : [refusal];
+    write(said, p99 >= 0 ? [`${figures} `, ...where] : "No latency was measured in the last minute.");
     setVisible(way, hasWay);
     table.update(steps);
     chart.update();

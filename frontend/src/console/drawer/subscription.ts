@@ -1,6 +1,7 @@
 // Tells the kernel what one drawer shows, and passes on its news. jupyter/panels/drawer.py is the other end.
 
 import type { Link } from "../link.js";
+import type { Item } from "./items/columns.js";
 
 const RENEW = 5000;
 
@@ -42,7 +43,7 @@ export interface Splits {
 
 export interface DrawerNews {
   turn?: number;
-  items?: [text: string, time: number | null][];
+  items?: Item[];
   passed?: number;
   skipped?: number;
   problem?: string;

@@ -1,12 +1,13 @@
 // The tab Items: the latest items of one port, newest first.
 
-import { button, h, type Part, setAttribute, setText, setVisible } from "../dom.js";
-import { count, counted, eventTime } from "../format.js";
-import type { Store } from "../store.js";
-import type { Subject } from "./subject.js";
-import type { DrawerNews, Want } from "./subscription.js";
+import { button, h, type Part, setText, setVisible } from "../../dom.js";
+import { count, counted } from "../../format.js";
+import type { Store } from "../../store.js";
+import type { Subject } from "../subject.js";
+import type { DrawerNews, Want } from "../subscription.js";
+import { cellsOf, type Item } from "./columns.js";
+import { ItemTable, ROWS } from "./table.js";
 
-const ROWS = 100;
 const TYPING = 200; // milliseconds after the last key until the kernel is asked
 
 export interface Tally {
@@ -22,12 +23,8 @@ export function tallyText({ passed, skipped, found }: Tally, searching: boolean)
   return `A sample: ${count(found)} found in ${count(passed - skipped)} of ${all}; the rest were not searched.`;
 }
 
-function rowOf(text: string, time: number | null, wanted: string): HTMLElement {
-  const at = wanted ? text.toLowerCase().indexOf(wanted) : -1;
-  const end = at + wanted.length;
-  const parts = at < 0 ? [text] : [text.slice(0, at), h("mark", {}, text.slice(at, end)), text.slice(end)];
-  const when = time !== null && h("span", { class: "sw-drawer-when", title: "event time" }, eventTime(time));
-  return h("li", {}, when, h("span", { class: "sw-drawer-code" }, ...parts));
+function contains(item: Item, wanted: string): boolean {
+  return [item[0], ...cellsOf(item).map(([, text]) => text)].some((text) => text.toLowerCase().includes(wanted));
 }
 
 export interface Search {
@@ -46,7 +43,7 @@ export function itemsTab(
   if (!subject.ports.length) {
     return { element: h("p", {}, "Nothing is connected to this port, so it has no items to show."), update() {} };
   }
-  let rows: NonNullable<DrawerNews["items"]> = [];
+  let rows: Item[] = [];
   let tally: Tally = { passed: 0, skipped: 0, found: 0 };
   let text = "";
   let problem = "";
@@ -57,8 +54,9 @@ export function itemsTab(
   const restart = () => {
     text = filter.value.toLowerCase();
     tally = { passed: 0, skipped: 0, found: 0 };
-    list.replaceChildren(
-      ...rows.filter(([item]) => item.toLowerCase().includes(text)).map((row) => rowOf(...row, text)),
+    table.show(
+      rows.filter((item) => contains(item, text)),
+      text,
     );
     redraw();
   };
@@ -69,6 +67,7 @@ export function itemsTab(
   const onchange = () => {
     rows = [];
     held = false;
+    table.reset();
     restart();
   };
   const oninput = () => {
@@ -91,16 +90,17 @@ export function itemsTab(
   });
   const pause = button("Pause list", "hold-items", () => hold(!held));
   const note = h("p", { class: "sw-drawer-note" });
-  const list = h("ol", { class: "sw-drawer-list", tabindex: 0, "aria-label": "Latest items, newest first" });
+  const table = new ItemTable("Latest items, newest first", () => store.live.state === "running" && hold(true));
 
   const onNews = (news: DrawerNews) => {
+    if (held) return; // these were on their way
     if (news.problem || news.items) problem = news.problem ?? "";
     if (news.items) {
       // A paused run begins each turn with the items of its steps, which may be here already.
       if (news.turn !== turn && store.live.state === "paused" && news.items.length) {
         rows = [];
         tally = { passed: 0, skipped: 0, found: 0 };
-        list.replaceChildren();
+        table.show([]);
       }
       turn = news.turn;
       const fresh = news.items.toReversed();
@@ -108,8 +108,7 @@ export function itemsTab(
       tally.passed += news.passed ?? 0;
       tally.skipped += news.skipped ?? 0;
       tally.found += fresh.length;
-      list.prepend(...fresh.map((row) => rowOf(...row, text)));
-      while (list.children.length > ROWS) list.lastChild?.remove();
+      table.prepend(fresh);
     }
     setText(note, said());
   };
@@ -137,15 +136,13 @@ export function itemsTab(
     if (!held) want({ port: port.value, text }, onNews);
     setText(pause, held ? "Go live" : "Pause list");
     setVisible(pause, !store.ended);
-    setAttribute(list, "data-whole", held || text !== "" || store.live.state !== "running");
     setText(note, said());
   };
   const element = h(
     "div",
     { class: "sw-drawer-items" },
-    h("div", { class: "sw-row" }, port, filter, pause),
-    note,
-    list,
+    h("div", { class: "sw-row" }, port, filter, pause, note),
+    table.element,
   );
   return { element, update, close: () => clearTimeout(typing) };
 }
