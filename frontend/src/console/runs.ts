@@ -87,7 +87,7 @@ function beforeText(ends: ShownEnd[], index: number, shown: number): string {
   return `${index === shown - 1 ? "The run before" : "An earlier run"} ${ends[index].outcome}.${more}`;
 }
 
-export function runsPanel(store: Store, selection?: Selection): Part {
+export function runsPanel(store: Store, selection: Selection): Part {
   const note = h("p", { class: "sw-sentence" });
   const all = () => (store.recorded ? [...store.earlier, store.recorded] : store.earlier);
   const table = new Table<ShownEnd>({

@@ -114,7 +114,7 @@ class Figure:
         own = [renderer for each in self._renderers.values() for renderer in each]
         added_by_user = [each for each in self.plot.renderers if each not in old and each not in own]
         self.plot.renderers = own + added_by_user
-        self._hover.renderers = own
+        self._hover.renderers = own[::-1]  # a line lights up only if Bokeh asks it after its dots, which share its data
         self._set_legend(plan)
         if plan != self._plan:
             self._set_axes(plan, drawing)

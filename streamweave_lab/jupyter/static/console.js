@@ -1087,7 +1087,7 @@ held by `,{node:t}]:[];return n>0?[`${je(n)} behind its input`,...s]:e?"complete
 n),"behind",t.length?`${Bt(s)} wait`:""]:t.length?[se(s),s===1?"item waits outside":"items wait outside",""]:null}function Uv(e){let t=p("span",{class:"sw-barfill"}),n=p("span",{class:"sw-bar"},t),{element:s,
 set:o}=xn("Input",[n]),r=e.topology.nodes.flatMap((l,a)=>l.role==="source"?[a]:[]);return{element:s,update:()=>{let[l=0,a=NaN,c=0,d=NaN]=e.last?.progress??[];if(D(n,Number.isFinite(a)),!Number.isFinite(
 a)){let h=r.map(x=>e.last?.backlog[x]??NaN).filter(Number.isFinite),g=Gv(e,h);D(s,g!==null),g&&o(...g);return}D(s,!0);let u=a?l/a:1;Ie(t,"width",`${(u*100).toFixed(1)}%`);let f=Number.isFinite(d)?`${dt(
-d)} left`:"";o(u>0&&u<.0995?`${(u*100).toFixed(1)}\u202F%`:Be(Math.floor(u*100+1e-9)/100),f,`${se(l)} of ${c?"about ":""}${se(a)} done`)}}}function qv(e,t){let n=d=>()=>{let u=e.topology.nodes.map((f,h)=>d(
+d)} left`:"";o(u>0&&u<.0995?`${(u*100).toFixed(1)}\u202F%`:Be(Math.floor(u*100+1e-9)/100),f,`${se(l)} of ${c?"about ":""}${se(a)}`)}}}function qv(e,t){let n=d=>()=>{let u=e.topology.nodes.map((f,h)=>d(
 h));t.select({kind:"node",name:e.topology.nodes[u.indexOf(Math.max(...u))].name})},s=d=>e.last?.errors[d]??0,o=d=>e.tooLate(d),r=ee("Why?","why-refused",n(s)),i=ee("Late?","why-late",n(o)),{element:l,
 set:a}=xn("Refused items",[r,i]);return{element:l,update:()=>{let d=We(e.topology.nodes.map((y,P)=>e.partlyLate(P))),u=We(e.last?.errors),f=We(e.last?.late)+d,h=e.summary.dropped_earlier??0,g=We(e.last?.
 dropped)+We(e.last?.lost)+h;D(r,u>0),D(i,f>0);let x=(e.summary.losses??[]).some(({cause:y})=>y==="pipe"||y==="input"),S=`${te(u,"error")} \xB7 ${se(f)} late`;N(l,"data-trouble",g>0||x||d>0);let M=h?`${se(

@@ -193,7 +193,7 @@ def test_long_names_and_errors_leave_the_console_in_its_width(page: BarePage) ->
         page.open(status)
         page.tab("Events").locator("tbody th").click()
         assert page.text(".sw-events .sw-message").endswith(error), "a click shows all of it"
-        assert page.find("h2").get_attribute("title") == status.graph
+        assert page.text("h2") == status.graph
         assert page.find("*").evaluate_all(TOO_WIDE) == [], width
         page.screenshot(f"long-{width}")
     page.page.set_viewport_size({"width": 1200, "height": 1400})

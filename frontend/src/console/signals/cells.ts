@@ -6,11 +6,7 @@ import { linkWriter, plain, type Words } from "../names.js";
 import type { Selection } from "../selection.js";
 import type { Store } from "../store.js";
 
-export function linkCell<Row>(
-  store: Store,
-  selection: Selection | undefined,
-  wordsOf: (row: Row) => Words,
-): () => Cell<Row> {
+export function linkCell<Row>(store: Store, selection: Selection, wordsOf: (row: Row) => Words): () => Cell<Row> {
   const write = linkWriter(store, selection, -1); // in a table, the arrow keys reach the links
   return () => {
     const element = h("span");
