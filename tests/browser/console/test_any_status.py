@@ -22,6 +22,7 @@ SAID = """all => all.flatMap(
 """All that elements say, tips included."""
 TOO_WIDE = """all => all
     .filter(e => e.getBoundingClientRect().right > innerWidth + 1 && !e.closest(".sw-scroll, .sw-paper"))
+    .filter(e => getComputedStyle(e.parentElement).textOverflow !== "ellipsis")
     .map(e => e.className)"""
 
 
