@@ -206,7 +206,8 @@ def test_a_tab_follows_the_newest_run_of_its_name_and_an_ended_run_is_dismissed(
 
     page.locator(".sw-lab-light").click()
     press(row, "Open in a tab")
-    tab.locator(".sw-console").wait_for()
+    tab.locator(".sw-node[data-name=double]").click()
+    tab.locator(".sw-item").first.wait_for()
     expect(row.get_by_text("Dismiss")).to_be_hidden()
     execute(OTHER)
     expect(tab).to_contain_text("4,321")

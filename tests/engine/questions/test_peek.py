@@ -183,6 +183,21 @@ def test_an_item_has_a_cell_for_each_field_that_its_repr_shows(item):
     assert read([item]).items[0].cells == (("n", "7", True),)
 
 
+def test_a_batch_of_columns_has_the_same_cells_as_its_rows(tmp_path):
+    pd.DataFrame({"at": range(5000), "shop": "a"}).to_parquet(tmp_path / "sales.parquet")
+    source = sw.Replay("sales", tmp_path / "sales.parquet", time="at")
+    graph = sw.Graph("g", source >> sw.Window("w", {"n": sw.count()}, sw.Tumbling(1000), key="shop") >> sw.Count("c"))
+
+    async def main():
+        run, asked = graph.start(), Peek("me", "sales.out")
+        run.execution.peeks.take(asked)
+        await run.done()
+        assert not isinstance(run.execution.peeks._readers["me"].reader.tails[-1].items, list)
+        return run.execution.peeks.take_remaining(asked)
+
+    assert asyncio.run(main()).items[-1].cells == (("at", "4999", True), ("shop", "a", False))
+
+
 def test_cells_are_short_lines_and_windows_have_times():
     item = {"a": None, "b": "", 3: "x\n\ud800", "d": "y" * 10**6, "e": date(2024, 3, 1)}
     assert cells(item) == {"a": "None", "b": "''", "3": "x  ", "d": "y" * 99 + "…", "e": "2024-03-01"}

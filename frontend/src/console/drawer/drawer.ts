@@ -62,7 +62,6 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
     onkeydown,
   });
   const place = new Place(element);
-  const write = linkWriter(store, selection);
   const subscribe = () =>
     onScreen && !document.hidden ? subscription.want(wanted[0], wanted[1]) : subscription.want();
   const update = () => {
@@ -82,7 +81,7 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
       else opener = focused;
       sheet =
         current &&
-        sheetOf(link, subjectOf(store.topology, current), { want, redraw: update, shut, write }, current.tab);
+        sheetOf(link, subjectOf(store.topology, current), { want, redraw: update, shut, selection }, current.tab);
       element.replaceChildren(sheet?.element ?? "");
       setVisible(element, sheet !== null);
       // A choice in a table must not scroll that table away.
@@ -113,11 +112,12 @@ interface Controls {
   want: Want;
   redraw(): void;
   shut(): void;
-  write: Writer;
+  selection: Selection;
 }
 
-function sheetOf(link: Link, subject: Subject, { want, redraw, shut, write }: Controls, first?: string): Part {
+function sheetOf(link: Link, subject: Subject, { want, redraw, shut, selection }: Controls, first?: string): Part {
   const { store } = link;
+  const write = linkWriter(store, selection);
   const node = store.topology.nodes[subject.node];
   const labels = subject.ports.length ? subject.ports : [subject.name];
   const ports = store.portsOfNode[subject.node].filter((port) => labels.includes(store.ports[port].label));
@@ -141,8 +141,12 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut, write }: Co
     [
       { name: "Items", make: () => itemsTab(store, subject, want, redraw, takeSearch) },
       { name: "Refused", make: () => refusedTab(store, subject, want, write) },
-      { name: "Late", make: () => lateTab(link, node.name, write), applies: () => hasLateItems(store, subject.node) },
-      { name: "Latency", make: () => latencyTab(link, subject.node, write), applies: () => node.role === "sink" },
+      {
+        name: "Late",
+        make: () => lateTab(link, node.name, selection),
+        applies: () => hasLateItems(store, subject.node),
+      },
+      { name: "Latency", make: () => latencyTab(link, subject.node, selection), applies: () => node.role === "sink" },
       { name: "State", make: () => stateTab(link, node.name, watch), applies: () => node.role !== "source" },
       { name: "Splits", make: () => splitsTab(store, node.name, want), applies: hasSplits },
       { name: "Flow", make: () => flowTab(store, subject, ports, write) },

@@ -7,7 +7,8 @@ import { count } from "../format.js";
 import { nodeOf } from "../layout.js";
 import type { Link } from "../link.js";
 import type { AdviceRow } from "../messages.js";
-import { naming, type Writer } from "../names.js";
+import { linkWriter, naming } from "../names.js";
+import type { Selection } from "../selection.js";
 import type { Store } from "../store.js";
 import { asking, type Reply } from "./asking.js";
 import { ItemTable } from "./items/table.js";
@@ -63,7 +64,8 @@ function rowOf({ late_by, items, lag, keeps, is_advised }: Row, most: number): H
   );
 }
 
-export function lateTab(link: Link, node: string, write: Writer): Part {
+export function lateTab(link: Link, node: string, selection: Selection): Part {
+  const write = linkWriter(link.store, selection);
   const sentence = h("p");
   write(sentence, "Asking the run…");
   const body = h("tbody");
@@ -73,7 +75,7 @@ export function lateTab(link: Link, node: string, write: Writer): Part {
   const samples = h("div", { hidden: true }, h("p", { class: "sw-drawer-note" }, "Some late items"), list.element);
   const concernsNode = (row: AdviceRow) => row.node === node || Object.hasOwn(row.tuning, node);
   const isOwn = (row: AdviceRow) => row.cause === "late" && concernsNode(row);
-  const advice = adviceList(link, isOwn);
+  const advice = adviceList(link, isOwn, selection);
   const element = h("div", { class: "sw-late" }, sentence, advice.element, table, samples);
   const onReply = ({ found, reason }: Reply<Lateness>) => {
     const selection = getSelection();

@@ -6,8 +6,9 @@ import { h, type Part, setVisible } from "../dom.js";
 import { elapsed, percent } from "../format.js";
 import { sum } from "../frames.js";
 import type { Link } from "../link.js";
-import type { Writer } from "../names.js";
-import { pictured } from "../signals/cells.js";
+import { linkWriter } from "../names.js";
+import type { Selection } from "../selection.js";
+import { linkCell, pictured } from "../signals/cells.js";
 import { HOST_CLOCKS, largest, signal } from "../signals/figures.js";
 import { asking } from "./asking.js";
 
@@ -21,8 +22,9 @@ interface Step {
 const MEANS = "The table has the means of the last minute. Where streams meet, it follows the slowest.";
 const secondsOf = ({ waited, stayed }: Step) => waited + stayed;
 
-export function latencyTab(link: Link, sink: number, write: Writer): Part {
+export function latencyTab(link: Link, sink: number, selection: Selection): Part {
   const { store } = link;
+  const write = linkWriter(store, selection);
   let steps: Step[] = [];
   let refusal = "";
   const share = (step: Step) => secondsOf(step) / sum(steps.map(secondsOf));
@@ -38,7 +40,7 @@ export function latencyTab(link: Link, sink: number, write: Writer): Part {
     order: { column: 3, descending: true },
     visibleRows: store.topology.nodes.length,
     columns: [
-      { title: "Node", value: ({ node }) => node },
+      { title: "Node", value: ({ node }) => node, cell: linkCell(store, selection, ({ node }) => ({ node })) },
       { title: "Before it", hint: "on the edge to the node", ...time("waited") },
       { title: "In it", ...time("stayed") },
       {

@@ -36,8 +36,16 @@ test("a column stays as wide when its widest value has left", () => {
   const table = new ItemTable("items");
   table.prepend([item({ a: 123456 })]);
   table.prepend(Array(ROWS).fill(item({ a: 1 })));
-  expect(all(table, ".sw-item")).toHaveLength(ROWS);
   expect(all(table, "th")[0].style.width).toBe("9ch");
+});
+
+test("older rows are drawn when the user scrolls", () => {
+  const table = new ItemTable("items");
+  for (const newest of [75, 150]) table.prepend(Array.from({ length: 75 }, (_, i) => item({ a: newest - i })));
+  expect(lines(table).at(-1)).toBe("135");
+  table.element.scrollTop = 10;
+  table.element.dispatchEvent(new Event("scroll"));
+  expect(lines(table).slice(1)).toEqual(Array.from({ length: ROWS }, (_, i) => String(150 - i)));
 });
 
 test("the table says that it leaves out fields, until it shows another port", () => {

@@ -15,6 +15,8 @@ import {
 } from "./columns.js";
 
 export const ROWS = 100;
+/** More than fit. The others are drawn only when the user scrolls, because wide rows are costly. */
+const FIRST_ROWS = 16;
 const PADDING = 2; // characters around the text of a cell
 const FEW_FIELDS = 3;
 const OPENER = 3; // characters for the button that opens a row
@@ -61,6 +63,7 @@ export class ItemTable {
   private time: Column | null = null;
   private items: Item[] = [];
   private wanted = "";
+  private isScrolled = false;
 
   /** `onRead` is called when the user turns to one row, which must then stay where it is. */
   constructor(
@@ -68,8 +71,12 @@ export class ItemTable {
     private readonly onRead: () => void = () => {},
   ) {
     const onkeydown = (event: KeyboardEvent) => this.step(event);
+    const onscroll = () => {
+      this.isScrolled = this.element.scrollTop > 0;
+      this.fill();
+    };
     const about = { role: "group", "aria-label": label, "aria-description": "The down arrow leads to the rows." };
-    this.element = h("div", { class: "sw-items", tabindex: 0, ...about, onkeydown }, this.cut, this.table);
+    this.element = h("div", { class: "sw-items", tabindex: 0, ...about, onkeydown, onscroll }, this.cut, this.table);
   }
 
   /** Whether a row is open or has the focus. */
@@ -95,14 +102,25 @@ export class ItemTable {
   }
 
   prepend(fresh: Item[]): void {
-    if (fresh.length) this.keepFocus();
+    if (!fresh.length && this.items.length) return;
+    this.keepFocus();
     const before = this.layout;
     for (const item of fresh) this.fit(item);
     this.items = [...fresh, ...this.items].slice(0, ROWS);
     this.drawHeads();
-    if (this.layout === before) this.body.prepend(...fresh.map((item) => this.rowOf(item)));
-    else this.body.replaceChildren(...this.items.map((item) => this.rowOf(item)));
-    while (this.body.children.length > ROWS) this.body.lastChild?.remove();
+    if (this.layout === before) this.body.prepend(...fresh.slice(0, this.mostRows).map((item) => this.rowOf(item)));
+    else this.body.replaceChildren();
+    while (this.body.children.length > this.mostRows) this.body.lastChild?.remove();
+    this.fill();
+  }
+
+  private get mostRows(): number {
+    return this.isScrolled ? ROWS : FIRST_ROWS;
+  }
+
+  private fill(): void {
+    const drawn = this.body.querySelectorAll(".sw-item").length;
+    this.body.append(...this.items.slice(drawn, this.mostRows).map((item) => this.rowOf(item)));
   }
 
   /** Rows that were drawn for another layout must be drawn again. */
