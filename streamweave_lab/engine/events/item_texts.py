@@ -21,6 +21,8 @@ _LONGEST_SECRET = 4000
 """A text is first made this many characters too long: a secret that is cut in half could not be found and masked."""
 _MAX_ERROR_CHARACTERS = 300
 _MAX_TRACEBACK_CHARACTERS = 4000
+_PLAIN_STR_METHODS: tuple[object, ...] = (object.__str__, BaseModel.__str__)
+"""These show the same fields as the `repr`."""
 
 
 @dataclass(eq=False, repr=False)
@@ -38,7 +40,7 @@ class ItemTexts:
         """Return the same text as `item`, and the fields of the item for a table."""
         shown = self._redacted(port, item)
         # What `redact` returns is shown by its `str`, and one that a user has written may leave out fields.
-        may_split = self.redact is show_item or type(shown).__str__ in (object.__str__, BaseModel.__str__)
+        may_split = self.redact is show_item or type(shown).__str__ in _PLAIN_STR_METHODS
         return self._text(shown, limit), cells_of(shown, self.secrets.hide, _LONGEST_SECRET) if may_split else ()
 
     def error(self, error: BaseException) -> str:
