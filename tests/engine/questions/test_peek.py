@@ -186,7 +186,7 @@ def test_an_item_has_a_cell_for_each_field_that_its_repr_shows(item):
 def test_a_batch_of_columns_has_the_same_cells_as_its_rows(tmp_path):
     pd.DataFrame({"at": range(5000), "shop": "a"}).to_parquet(tmp_path / "sales.parquet")
     source = sw.connectors.Parquet("sales", tmp_path / "sales.parquet", time="at")
-    graph = sw.Graph("g", source >> sw.Window("w", {"n": sw.count()}, sw.Tumbling(1000), key="shop") >> sw.Count("c"))
+    graph = sw.Graph("g", source >> sw.Window("w", {"n": sw.count()}, sw.Tumbling("1h"), key="shop") >> sw.Count("c"))
 
     async def main():
         run, asked = graph.start(), Peek("me", "sales.out")
