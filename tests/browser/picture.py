@@ -1,44 +1,71 @@
-"""Take the picture of the README: the chart of its example, and its console with the settings, in JupyterLab.
+"""Take the picture of the README: the console of a shop whose state grows without end, in JupyterLab.
 
 python -m tests.browser.picture            # writes docs/explore/console.png
 """
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.browser.lab import REPOSITORY, Lab, a_browser
-from tests.test_readme import examples
 
 TARGET = REPOSITORY / "docs/explore/console.png"
 LIMIT = 150_000
 """Bytes: a README should load at once."""
 
-_MOST_OF_THE_DAY = re.compile(r"^[67]\d\d rows$")
+SHOP = """
+import asyncio, itertools, math, random, time
+import streamweave_lab as sw
 
+async def feed(share):
+    dice = random.Random(1)
+    for n in itertools.count():
+        if n % 50 == 0:
+            await asyncio.sleep(dice.uniform(0.05, 0.15))
+        if dice.random() < share:
+            price = "1,5" if dice.random() < 0.002 else "9.5"
+            yield {"id": n, "at": time.time(), "basket": str(n) * 700, "price": price}
 
-def paced_example() -> str:
-    """Return the README's example with the pace that the README suggests. It shows the chart and the console."""
-    (example,) = examples("README.md")
-    start, _, views = example.replace('lag="2min"', 'lag="2min", speed=600').rpartition("\n\n")
-    return f"{start}\ndisplay({views.partition('  #')[0]}, run)"
+async def score(row):
+    await asyncio.sleep(0.02)
+    return {"id": row["id"], "price": row["price"], "risk": random.random()}
+
+async def pay():
+    async for order in feed(0.96):
+        yield {"id": order["id"], "at": order["at"]}
+
+parse = sw.Map("parse_order", lambda row: {**row, "price": float(row["price"])})
+clean = sw.Part("clean", parse >> sw.Deduplicate("dedup_orders", "basket", within=math.inf))
+paid = sw.IntervalJoin("match_payment", on="id", within=(5, 5), flat=True)
+fraud = sw.Call("fraud_score", score, concurrency=32)
+risk = sw.Route("by_risk", high=sw.col("risk") > 0.98, review=sw.col("risk") > 0.9)
+valid, dead = sw.Filter("valid_payment", sw.col("id") > 0), sw.Count("dead_letters")
+sw.Graph(
+    "shop",
+    sw.Replay("orders", feed(1), time="at", lag=1) >> clean >> paid.left,
+    sw.Replay("payments", pay(), time="at", lag=1) >> valid >> paid.right,
+    valid >> sw.Window("per_10s", sw.count(), sw.Tumbling("10s")) >> sw.Latest("volume"),
+    paid >> fraud >> risk, paid.left_only >> sw.Count("unpaid"),
+    risk["high"] >> sw.Count("alerts"), risk["review"] >> sw.Count("review_queue"), risk.rest >> sw.Count("archive"),
+    parse.error >> dead, fraud.error >> dead,
+).start()
+"""
 
 
 def main() -> None:
-    """Let the run go on for a while, then keep what the cell shows."""
+    """Let the run go on until it has found its trouble, then keep the console down to the end of its graph."""
     with TemporaryDirectory() as folder, a_browser() as browser, Lab(Path(folder), Path(folder), browser) as lab:
-        book = lab.open([paced_example()], viewport={"width": 1100, "height": 1800}, device_scale_factor=1)
+        book = lab.open([SHOP], viewport={"width": 1400, "height": 2400}, device_scale_factor=1.25)
+        book.page.add_style_tag(content=".sw-console { width: 848px }")
         book.run(0)
-        chart = book.cell(0).locator(".sw-chart")
-        book.cell(0).get_by_role("tab", name="Settings").click()
+        console = book.cell(0).locator(".sw-console")
         book.page.mouse.move(0, 0)
-        chart.get_by_text(_MOST_OF_THE_DAY).wait_for(timeout=200_000)
-        first, last = chart.bounding_box(), book.cell(0).locator(".sw-console").bounding_box()
-        assert first
-        assert last
-        book.page.screenshot(path=TARGET, clip={**first, "height": last["y"] + last["height"] - first["y"]})
+        console.locator(".sw-node[data-name='dedup_orders'][data-trouble]").wait_for(timeout=300_000)
+        whole, graph = console.bounding_box(), console.locator(".sw-graph").bounding_box()
+        assert whole
+        assert graph
+        book.page.screenshot(path=TARGET, clip={**whole, "height": graph["y"] + graph["height"] + 1 - whole["y"]})
         book.shut_down()
     if TARGET.stat().st_size > LIMIT:
         raise SystemExit(f"{TARGET} is larger than {LIMIT:,} bytes: lower device_scale_factor")
