@@ -136,6 +136,7 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         "state": status.state,
         "ready": status.ready,
         "reasons": list(status.reasons),
+        "reason_nodes": [facts.get("node") for facts in status.reason_facts],
         "causes": list(status.causes),
         "stale": None if status.stale_seconds is None else int(status.stale_seconds),
         "bottleneck": status.bottleneck,

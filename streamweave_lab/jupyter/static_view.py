@@ -15,12 +15,12 @@ from streamweave_lab.config.form import Form
 from streamweave_lab.config.tuning_form import tuned_fields, with_tuning
 from streamweave_lab.engine.events.ways_on import FailureHelp
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
-from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, Tone, draw_html_image
+from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, draw_html_image
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.advice import advice_in
 from streamweave_lab.status.diagnosis.conditions import sentences_on
 from streamweave_lab.status.document import NodeStatus, Status, findings_clause, item_count, shards_text
-from streamweave_lab.status.ending import ENDED, KILLED, Ending, ending
+from streamweave_lab.status.ending import KILLED, Ending, ending
 from streamweave_lab.status.findings import EDITED, edit_findings, findings, guarantee_findings, marks, server_findings
 from streamweave_lab.status.losses import with_advice
 from streamweave_lab.status.shards.parts import stands_by
@@ -72,7 +72,7 @@ def picture(status: Status, failure: FailureHelp | None = None) -> str:
         head = _title_of_moment(status) + _figures(status) + _diagnosis(status)
     else:
         head = _title(status, end) + _failure_html(failure) + _figures(status)
-    return _view(status, head, calm_drawing(status), numbers=True, timed=True)
+    return _view(status, head, marked_drawing(status), numbers=True, timed=True)
 
 
 def _figures(status: Status) -> str:
@@ -158,16 +158,16 @@ def _tuned_text(status: Status) -> str:
 
 def drawing(status: Status, *, counts: bool = True) -> str:
     """Return the graph of a run as an HTML image, with the number of items at each node if `counts`."""
-    looks = {node.name: NodeLook(_tone(node, status), _caption(node)) for node in status.nodes} if counts else {}
+    looks = {node.name: _look(node) for node in status.nodes} if counts else {}
     return draw_html_image(_shape(status), GraphLook(nodes=_with_edits(looks, status)))
 
 
-def calm_drawing(status: Status) -> str:
-    """Return the graph with its counts as an HTML image in which, as in the console, only trouble has a colour."""
+def marked_drawing(status: Status) -> str:
+    """Return the graph as an HTML image, with its counts and with the marks of trouble, which depend on timing."""
     found = {each.node: each.cause for each in reversed(status.findings) if each.node}
     marked = found | marks(status)  # by node, a word such as "bottleneck"
-    looks = {node.name: _calm_look(node, marked.get(node.name)) for node in status.nodes}
-    return draw_html_image(_shape(status), GraphLook(_with_edits(looks, status), calm=True))
+    looks = {node.name: _look(node, marked.get(node.name)) for node in status.nodes}
+    return draw_html_image(_shape(status), GraphLook(_with_edits(looks, status)))
 
 
 def _with_edits(looks: dict[str, NodeLook], status: Status) -> dict[str, NodeLook]:
@@ -176,27 +176,16 @@ def _with_edits(looks: dict[str, NodeLook], status: Status) -> dict[str, NodeLoo
     return looks | {name: replace(looks.get(name, NodeLook()), caption=EDITED) for name in edited}
 
 
-def _calm_look(node: NodeStatus, mark: str | None) -> NodeLook:
-    caption = f"{_caption(node)} {'out' if node.role == 'source' else 'in'}"
+def _look(node: NodeStatus, mark: str | None = None) -> NodeLook:
+    """Name the trouble of a node; without any, say how many items a source has sent, or another node has received."""
     if node.state == "failed":
-        return NodeLook("failed", caption)
-    return NodeLook("neutral", caption) if mark is None else NodeLook("marked", f"{mark} · {_caption(node)}")
+        return NodeLook("failed", "failed")
+    return NodeLook("marked", mark) if mark else NodeLook(caption=how_many(item_count(node), "item"))
 
 
 def _shape(status: Status) -> GraphShape:
     nodes = tuple(NodeShape(node.name, node.kind, node.role, part=node.part) for node in status.nodes)
     return GraphShape(status.graph, nodes, tuple(EdgeShape(edge.source, edge.target) for edge in status.edges))
-
-
-def _tone(node: NodeStatus, status: Status) -> Tone:
-    if node.state == "failed":
-        return "failed"
-    return "ended" if node.state == "ended" or status.state in ENDED else "ok"
-
-
-def _caption(node: NodeStatus) -> str:
-    """Return how many items a source has sent, or another node has received, such as "3 items"."""
-    return how_many(item_count(node), "item")
 
 
 def _title(status: Status, end: Ending | None) -> str:

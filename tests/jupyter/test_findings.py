@@ -22,7 +22,7 @@ from tests.jupyter.slow import shop, silent, slow
 def marked_in(page: str) -> list[tuple[str, str]]:
     """The name and the mark of each node that has a heavy outline."""
     svg = base64.b64decode(re.findall(r'base64,([^"]+)', page)[0]).decode()
-    return re.findall(r"<title>(\w+), a .*stroke-width=\"4\".*>([\w ]+) · ", svg)
+    return re.findall(r"<title>(\w+), a .*stroke-width=\"2\".*>([\w ]+)</text>", svg)
 
 
 def test_a_saved_picture_marks_the_bottleneck_and_no_node_that_waits_for_it() -> None:

@@ -21,7 +21,7 @@ from streamweave_lab.graph.drawing.layout.sizes import LINE, NOTE_SIZE, TAG_HEIG
 from streamweave_lab.graph.drawing.shape import GraphShape, describe
 from streamweave_lab.graph.drawing.sketch import Card, Frame, Sketch, Wire
 
-Tone = Literal["neutral", "ok", "ended", "failed", "marked"]
+Tone = Literal["failed", "marked"]
 """The trouble of a node. It is marked if it holds the run up or has a finding."""
 
 WIDTH = 848
@@ -65,7 +65,6 @@ class GraphLook:
 
     nodes: Mapping[str, NodeLook] = field(default_factory=dict)
     edges: Mapping[tuple[str, str], str] = field(default_factory=dict)
-    calm: bool = False
 
 
 def draw_svg(shape: GraphShape, look: GraphLook | None = None) -> str:
@@ -147,7 +146,6 @@ def _draw_labels(placed: Placed) -> Iterable[str]:
 
 def _draw_card(card: Card, placed: Placed, tone: Tone | None) -> str:
     node, box = card.node, placed.boxes[card]
-    tone = tone if tone in COLOURS else None
     paint = _paint(fill="step" if node.role == "step" else "end", stroke="rim")
     if tone:
         paint = _paint(fill=tone, stroke=f"{tone} rim") + ' stroke-width="2"'

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.tuning_form import tuned_fields
 from streamweave_lab.jupyter.report.markup import Html, note, table, tag, time_cell, utc_text
-from streamweave_lab.jupyter.static_view import calm_drawing
+from streamweave_lab.jupyter.static_view import marked_drawing
 from streamweave_lab.showing import duration, how_many, instant, raised_where
 from streamweave_lab.status.document import findings_clause, shards_text
 from streamweave_lab.status.ending import dropped_at_end, ending
@@ -140,7 +140,7 @@ def _main_numbers(status: Status) -> Iterator[tuple[str, str]]:
 
 def graph(status: Status) -> Iterator[Html]:
     """Yield the drawing, with the number of items at each node."""
-    yield tag("div", Html(calm_drawing(status)), class_="drawing", tabindex="0")  # only trouble has a colour
+    yield tag("div", Html(marked_drawing(status)), class_="drawing", tabindex="0")
 
 
 def failures(status: Status) -> list[Html]:

@@ -93,7 +93,7 @@ _WITH_FIGURES: dict[str, Callable[[Status], str]] = {
     "Frontier": _frontier,
     "Frontier table": lambda status: _frontier(status) + _frontiers(status),
     "Nodes": view._ports_table,
-    "Diagram": lambda status: f"<div>{view.calm_drawing(status)}</div>",
+    "Diagram": lambda status: f"<div>{view.marked_drawing(status)}</div>",
     "Settings": _settings,
     "Controls": lambda _: _quiet("Pause, Reload and Drain need a kernel and a working run."),
 }

@@ -33,8 +33,8 @@ def untangle(rows: list[list[Block]]) -> None:
 def _best_orders(rows: list[list[Block]]) -> list[list[Block]]:
     best, fewest = rows, inf
     for sweep in range(_SWEEPS):
-        far = _ends if sweep % 2 else _starts
-        for row in reversed(rows) if sweep % 2 else rows:
+        far, in_order = (_ends, rows[::-1]) if sweep % 2 else (_starts, rows)
+        for row in in_order:
             row.sort(key=lambda block: _mean(far(block) or [block.x + block.width // 2]))
             _pack(row)
         for row in rows:

@@ -53,7 +53,8 @@ def lines_of(name: str, font: int, room: int) -> list[str]:
     """Break a name into at most three lines. A longer one loses its middle."""
     lines = [""]
     for word in words_of(name):
-        for piece in [word] if text_width(word, font, bold=True) <= room else word:
+        pieces = [word] if text_width(word, font, bold=True) <= room else list(word)
+        for piece in pieces:
             if text_width(lines[-1] + piece, font, bold=True) > room:
                 lines.append("")
             lines[-1] += piece
