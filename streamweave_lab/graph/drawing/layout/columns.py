@@ -89,16 +89,17 @@ def _height(*columns: list[_Band]) -> int:
 
 
 def _wrapped(bands: list[_Band], room: Room) -> list[list[_Band]]:
-    """Return the fewest columns that keep to a limited height; or else the most that fit and save a quarter."""
+    """Return the fewest columns that keep to a limited height; without one, add columns that save a quarter."""
     if room.width == UNLIMITED:
         tried = (_cut(bands, count) for count in (1, 2, 3))
         return next((columns for columns in tried if _height(*columns) <= room.height), [bands])
-    for count in range(min(2 * _height(bands) // _TALL, room.width // _GUTTER), 1, -1):
+    best = [bands]
+    for count in range(2, min(2 * _height(bands) // _TALL, room.width // _GUTTER) + 1):
         columns = _cut(bands, count)
         width = sum(right - left + _GUTTER for left, right in map(_extent, columns)) - _GUTTER
-        if width <= room.width and 4 * _height(*columns) <= 3 * _height(bands):
-            return columns
-    return [bands]
+        if width <= room.width and 4 * _height(*columns) <= 3 * _height(*best):
+            best = columns
+    return best
 
 
 def _cut(bands: list[_Band], count: int) -> list[list[_Band]]:

@@ -73,17 +73,18 @@ function extent(column: Band[]) {
 const heightOf = (column: Band[]) => column[column.length - 1].bottom - column[0].top;
 const highest = (columns: Band[][]) => Math.max(...columns.map(heightOf));
 
-/** If the height is limited, return the fewest columns that keep to it. Else the most that fit and save a quarter. */
+/** If the height is limited, return the fewest columns that keep to it. Else add columns that save a quarter. */
 function wrapped(bands: Band[], room: Size): Band[][] {
   const height = heightOf(bands);
   if (room.width === UNLIMITED)
     return [1, 2, 3].map((count) => cut(bands, count)).find((columns) => highest(columns) <= room.height) ?? [bands];
-  for (let count = Math.floor(Math.min((2 * height) / TALL, room.width / GUTTER)); count > 1; count -= 1) {
+  let best = [bands];
+  for (let count = 2; count <= Math.min((2 * height) / TALL, room.width / GUTTER); count += 1) {
     const columns = cut(bands, count);
     const width = columns.map(extent).reduce((sum, { left, right }) => sum + right - left + GUTTER, -GUTTER);
-    if (width <= room.width && 4 * highest(columns) <= 3 * height) return columns;
+    if (width <= room.width && 4 * highest(columns) <= 3 * highest(best)) best = columns;
   }
-  return [bands];
+  return best;
 }
 
 /** Return up to `count` columns of about the same height. A column can end only where a single link goes on. */
