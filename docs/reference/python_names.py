@@ -113,12 +113,14 @@ def prepare_docstring(_: Sphinx, what: str, path: str, value: Any, __: Any, line
 
 
 def prepare_signature(_: Sphinx, what: str, path: str, value: Any, *__: Any) -> tuple[str, None] | None:
-    """Show what `__init__` takes if our `__new__` takes anything, and nothing for objects that users do not make."""
+    """Show what `__init__` takes if `__new__` takes anything, and nothing for objects that users do not make."""
     if what != "class":
         return None
     if path in returned() or path.rpartition(".")[2] in NOT_MADE_BY_USERS:
         return "", None
-    if hasattr(value, "_fields") or not is_ours(next(base for base in value.__mro__ if "__new__" in vars(base))):
+    maker = next(base for base in value.__mro__ if "__new__" in vars(base))
+    takes_anything = is_ours(maker) or maker.__module__.startswith("traitlets")
+    if hasattr(value, "_fields") or not takes_anything:
         return None
     taken = signature(value.__init__, bound_method=True)
     return stringify_signature(taken, show_return_annotation=False, unqualified_typehints=True), None

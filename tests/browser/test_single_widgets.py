@@ -131,6 +131,16 @@ def test_widgets_outlast_a_rerun_a_cleared_console_a_successor_and_a_reload(lab:
 
 
 @pytest.mark.long
+def test_a_click_on_a_name_scrolls_to_a_diagram_below_the_screen(lab: Lab) -> None:
+    book = lab.open([START + 'VBox([w.Nodes(run), Box(layout={"height": "3000px"}), w.Diagram(run)])'])
+    book.run(0)
+    book.cell(0).get_by_role("link", name="square").click()
+    expect(single(book.cell(0), "Diagram")).to_be_in_viewport()
+    assert book.problems == []
+    book.shut_down()
+
+
+@pytest.mark.long
 def test_a_widget_has_the_size_of_its_layout_and_gets_no_frames_in_a_closed_tab(lab: Lab) -> None:
     tab = 'Tab([Label("empty"), w.Throughput(run, layout={"width": "250px", "height": "300px"})], titles=["A", "B"])'
     traffic = Traffic()

@@ -28,14 +28,17 @@ export class Choice {
 /** Make a page and show it in `el`. The result removes it. */
 export function showView(link: Link, el: HTMLElement, page: MakePage, { selection, listeners }: Choice): () => void {
   const { store } = link;
-  const view = {};
+  const nodes = () => (selection.node ? [selection.node] : []);
+  const view = { nodes: nodes() };
   let onScreen = false;
   let seen = false;
   let asked = false;
   let drawnAt = 0;
   const draw = () => {
     asked = false;
-    if (!seen) return;
+    if (seen) drawParts();
+  };
+  const drawParts = () => {
     drawnAt = performance.now();
     setAttribute(root, "data-chosen", selection.current !== null);
     for (const part of parts) update(part);
@@ -46,11 +49,12 @@ export function showView(link: Link, el: HTMLElement, page: MakePage, { selectio
     requestAnimationFrame(draw);
   };
   const chosen = () => {
-    link.choose(view, selection.node ? [selection.node] : []);
-    ask();
+    link.choose(view, nodes());
+    if (seen) ask();
+    // A diagram beyond the edge of the screen scrolls to the node that another widget has chosen.
+    else requestAnimationFrame(() => root.offsetParent && drawParts());
   };
   listeners.add(chosen);
-  chosen();
   const { root, parts } = page(link, selection, ask);
   keepKeys(root);
   el.append(root);

@@ -55,7 +55,8 @@ const choices = new WeakMap<Store, Choice>();
 /** Show the single widget of this name in `el`. The result removes it. */
 export function showSingle(link: Link, el: HTMLElement, name: string): () => void {
   const { store } = link;
-  const choice = choices.get(store) ?? new Choice(store);
+  const shared = choices.get(store);
+  const choice = shared?.listeners.size ? shared : new Choice(store); // a cell that runs again begins afresh
   choices.set(store, choice);
   const page = () => {
     const parts = SINGLES[name](store, choice.selection, link);
