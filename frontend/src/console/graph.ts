@@ -117,8 +117,8 @@ class GraphPanel {
     setAttribute(this.caption, "title", plain(caption));
     if (!this.scene) this.resize();
     if (this.scene && !this.hasShownFailure) this.showFailure();
-    if (this.chosen !== this.selection.current) this.follow();
     this.draw();
+    if (this.chosen !== this.selection.current) this.follow();
   }
 
   close(): void {

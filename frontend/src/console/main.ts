@@ -41,7 +41,7 @@ function page(link: Link, selection: Selection, redraw: () => void): Page {
   const runs = runsNotice(store, selection);
   const figures = tiles(store, selection);
   const found = findingLines(store, selection, (tab) => below.show(tab));
-  const advice = adviceList(link, undefined, selection);
+  const advice = adviceList(link, selection);
   const stage: Part[] = [graphPanel(store, selection), drawerPanel(link, store, selection)];
   const below = tabs(
     [

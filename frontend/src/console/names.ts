@@ -71,19 +71,19 @@ function piecesOf(words: Words): readonly Piece[] {
 }
 
 /** A name that the graph lacks, as one of an earlier run may, stays text. With `tabindex` -1, Tab skips the links. */
-export function linkWriter({ topology }: { topology: Topology }, selection?: Selection, tabindex = 0): Writer {
+export function linkWriter({ topology }: { topology: Topology }, selection: Selection, tabindex = 0): Writer {
   const known = new Set(topology.nodes.map(({ name }) => name));
   const written = new WeakMap<Element, string>();
   const follow = (event: Event) => {
     event.stopPropagation(); // a row of a table would choose something else
-    selection?.select({ kind: "node", name: (event.currentTarget as Element).textContent });
+    selection.select({ kind: "node", name: (event.currentTarget as Element).textContent });
   };
   const onkeydown = (event: KeyboardEvent) => event.key === "Enter" && follow(event);
   const makeLink = () => h("span", { class: "sw-node-link", role: "link", tabindex, onclick: follow, onkeydown });
   return (element, words) => {
     const texts = [""]; // plain text and names take turns
     for (const piece of piecesOf(words)) {
-      if (typeof piece !== "string" && selection && known.has(piece.node)) texts.push(piece.node, "");
+      if (typeof piece !== "string" && known.has(piece.node)) texts.push(piece.node, "");
       else texts[texts.length - 1] += plain(piece);
     }
     const whole = texts.join("\0");

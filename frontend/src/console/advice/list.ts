@@ -14,7 +14,7 @@ const AIMING = 1200;
 const AIMING_AT_BUTTON = 10_000;
 
 /** `applies` chooses the rows. Only the list with all of them announces offers to screen readers. */
-export function adviceList(link: Link, applies?: (row: AdviceRow) => boolean, selection?: Selection): Required<Part> {
+export function adviceList(link: Link, selection: Selection, applies?: (row: AdviceRow) => boolean): Required<Part> {
   const { store } = link;
   const write = linkWriter(store, selection);
   const views = new Map<number, RowView>();

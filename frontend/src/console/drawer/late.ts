@@ -75,7 +75,7 @@ export function lateTab(link: Link, node: string, selection: Selection): Part {
   const samples = h("div", { hidden: true }, h("p", { class: "sw-drawer-note" }, "Some late items"), list.element);
   const concernsNode = (row: AdviceRow) => row.node === node || Object.hasOwn(row.tuning, node);
   const isOwn = (row: AdviceRow) => row.cause === "late" && concernsNode(row);
-  const advice = adviceList(link, isOwn, selection);
+  const advice = adviceList(link, selection, isOwn);
   const element = h("div", { class: "sw-late" }, sentence, advice.element, table, samples);
   const onReply = ({ found, reason }: Reply<Lateness>) => {
     const selection = getSelection();
