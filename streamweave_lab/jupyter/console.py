@@ -96,12 +96,12 @@ class Console(BaseWidget):
     Mouse and keys in the graph:
 
     - Ctrl and the wheel zoom, as do `-` and `+`. `0` shows everything. Drag, or press Shift and an arrow, to pan.
-    - Arrows go to a node, port or edge. Enter opens its side panel, and Escape closes that.
-    - `/` finds a node by name or kind. `c` collapses or expands parallel branches.
+    - Arrows go to a node, port or edge. Enter opens its drawer, and Escape closes that.
+    - `/` finds a node by name or kind. `c` folds or unfolds a part, parallel branches or a chain.
 
-    A graph that is too large to be read as a whole opens at its first source, with a map. From 40 nodes on, six or more
-    parallel branches of the same size begin collapsed, and show the state of their worst node. The first node that
-    fails is brought into view. Without a bottleneck, "busiest" marks the edge with the most items.
+    Above 40 nodes, parts begin folded. If more than 40 cards are left, so do six or more parallel branches of the same
+    size, and then chains of three or more steps. A folded card shows its worst node. The node at which the run fails is
+    unfolded. Without a bottleneck, the darkest edge has the most items.
 
     In the tabs, click a title to sort, and type words to filter. Arrows move between tabs and rows, and Enter chooses a
     row. Click an event for its whole message. In Charts, type the names of nodes to draw them, and drag to zoom. Hover

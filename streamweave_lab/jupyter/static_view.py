@@ -61,7 +61,7 @@ def static_view(status: Status, failure: FailureHelp | None = None) -> str:
     clocks and no rates, so that the same items always give the same HTML. With `failure`, it shows the ways on.
     """
     end = ending(status)  # the words for how the run has ended; None if it has not
-    title = _title(status, end) + _failure_html(failure)
+    title = heading(status, end) + _failure_html(failure)
     return _view(status, title, drawing(status, counts=end is not None), numbers=end is not None)
 
 
@@ -69,9 +69,9 @@ def picture(status: Status, failure: FailureHelp | None = None) -> str:
     """Return a run as HTML without scripts, with its numbers, their time and its diagnosis even if it has not ended."""
     end = ending(status)
     if end is None:
-        head = _title_of_moment(status) + _figures(status) + _diagnosis(status)
+        head = heading_of_moment(status) + _figures(status) + _diagnosis(status)
     else:
-        head = _title(status, end) + _failure_html(failure) + _figures(status)
+        head = heading(status, end) + _failure_html(failure) + _figures(status)
     return _view(status, head, marked_drawing(status), numbers=True, timed=True)
 
 
@@ -82,11 +82,12 @@ def _figures(status: Status) -> str:
         f'<strong style="font-size:20px">{escape(value)}</strong> <div style="{_QUIET}">{escape(detail)}</div></div>'
         for name, value, detail in overview(status)
     )
-    found = _lines((f"Finding: {each.sentence}" for each in status.findings), "warning")
+    found = tinted_lines((f"Finding: {each.sentence}" for each in status.findings), "warning")
     return f'<div style="{_FIGURES}">{"".join(tiles)}</div>{found}'
 
 
-def _title_of_moment(status: Status) -> str:
+def heading_of_moment(status: Status) -> str:
+    """Return the name of a run that has not ended, with its state and the time."""
     text = f"was {status.state} at {instant(status.taken_at)}, up {duration(status.uptime)}"
     if stands_by(status) or (status.state == "running" and not status.ready):
         text += f", and not ready: {'; '.join(status.reasons)}"
@@ -94,17 +95,18 @@ def _title_of_moment(status: Status) -> str:
         text += f"; {with_advice(losses)}"
     tone = "warning" if status.findings else "ok"
     pill = _pill(f"Ready{findings_clause(status)}", tone) if status.ready else ""
-    return f"{_name(status)} {pill} {escape(text)}"
+    return f"{name_of(status)} {pill} {escape(text)}"
 
 
 def _diagnosis(status: Status) -> str:
     """Return what holds the run up, such as the bottleneck, whether each server is reachable, and the advice."""
-    servers = _lines(sentence for sentence, _ in server_findings(status))
-    advice = _lines((f"Advice: {each.sentence}" for each in advice_in(status)), "advice")
-    return _lines(findings(status), "warning") + servers + advice
+    servers = tinted_lines(sentence for sentence, _ in server_findings(status))
+    advice = tinted_lines((f"Advice: {each.sentence}" for each in advice_in(status)), "advice")
+    return tinted_lines(findings(status), "warning") + servers + advice
 
 
-def _name(status: Status) -> str:
+def name_of(status: Status) -> str:
+    """Return the name of a run in large letters."""
     return f'<strong style="font-size:16px">{escape(status.graph)}</strong>'
 
 
@@ -121,14 +123,24 @@ def _view(status: Status, title: str, image: str, *, numbers: bool, timed: bool 
     parts = [title, f'<div style="margin:8px 0">{image}</div>']
     if status.shards:
         parts.insert(1, f'<div style="{_QUIET}">{shards_text(status, states=numbers)}</div>')
-    parts += [f'<div style="{_QUIET}">Guarantee of {escape(text)}</div>' for text in guarantee_findings(status)]
-    parts.append(_lines(dict.fromkeys(edit_findings(status).values())))
+    parts += [quiet(f"Guarantee of {text}") for text in guarantee_findings(status)]
+    parts.append(tinted_lines(dict.fromkeys(edit_findings(status).values())))
     if tuned := _tuned_text(status):
         parts.append(f"<div>Tuned: {escape(tuned)}</div>")
     if numbers:
-        tables = _nodes_table(status, timed=timed) + _ports_table(status) + _edges_table(status)
+        tables = _nodes_table(status, timed=timed) + ports_table(status) + edges_table(status)
         parts.append(f'<div style="{_TABLES}">{tables}</div>')
-    return f'<div style="{_BOX};{_FRAME}">{"".join(parts)}</div>'
+    return boxed("".join(parts))
+
+
+def boxed(html: str) -> str:
+    """Put HTML into the frame that all static views have."""
+    return f'<div style="{_BOX};{_FRAME}">{html}</div>'
+
+
+def quiet(text: str) -> str:
+    """Return a line of pale text."""
+    return f'<div style="{_QUIET}">{escape(text)}</div>'
 
 
 def _failure_html(failure: FailureHelp | None) -> str:
@@ -144,7 +156,8 @@ def _failure_html(failure: FailureHelp | None) -> str:
     return f'<div style="margin-top:6px">{"".join(parts)}</div>'
 
 
-def _lines(sentences: Iterable[str], tone: str = "") -> str:
+def tinted_lines(sentences: Iterable[str], tone: str = "") -> str:
+    """Return a line for each sentence, in the colour of a tone."""
     return "".join(f'<div style="{_TINTED};{_tint(tone, 0.1)}">{escape(sentence)}</div>' for sentence in sentences)
 
 
@@ -188,18 +201,19 @@ def _shape(status: Status) -> GraphShape:
     return GraphShape(status.graph, nodes, tuple(EdgeShape(edge.source, edge.target) for edge in status.edges))
 
 
-def _title(status: Status, end: Ending | None) -> str:
-    name = _name(status)
+def heading(status: Status, end: Ending | None) -> str:
+    """Return the name of a run and how it has ended, without anything that depends on timing."""
+    name = name_of(status)
     if end is None:
         text = f"was {'standing by' if stands_by(status) else 'running'} when this was shown"
         if status.stale_seconds is not None:
             text = f"was {status.state} when it was last heard of, {status.stale_seconds:,.0f} s before this was shown"
-        broken = _lines(sentences_on(status, "broken"), "warning")
+        broken = tinted_lines(sentences_on(status, "broken"), "warning")
         return f'{name} <span style="{_QUIET}">{text}; this is its graph.</span>{broken}'
     are_losses_known = all(event.event != KILLED for event in status.events)  # a killed run has not counted its losses
     no_losses = ", nothing dropped" if are_losses_known and not status.losses else ""
     pill = _pill(f"{_SIGNS[end.tone]} {end.word}{no_losses}", end.tone)
-    return f"{name} {pill} {escape(end.sentence)}{_lines(sentences_on(status, 'disorder'), 'warning')}"
+    return f"{name} {pill} {escape(end.sentence)}{tinted_lines(sentences_on(status, 'disorder'), 'warning')}"
 
 
 def _nodes_table(status: Status, *, timed: bool) -> str:
@@ -210,7 +224,7 @@ def _nodes_table(status: Status, *, timed: bool) -> str:
         return ""
     titles = [title for title in next(iter(rows.values())) if any(row[title] for row in rows.values())]
     cells = ([name, *(row[title] for title in titles)] for name, row in rows.items())
-    return _table(["node", *titles], cells, numbers_from=1)
+    return table(["node", *titles], cells, numbers_from=1)
 
 
 def _node_figures(node: NodeStatus, *, timed: bool) -> dict[str, str]:
@@ -222,7 +236,7 @@ def _node_figures(node: NodeStatus, *, timed: bool) -> dict[str, str]:
     return figures | {"state": state_text(node)}
 
 
-def _ports_table(status: Status) -> str:
+def ports_table(status: Status) -> str:
     """Return a table with a row for each port. An output that is neither connected nor used is left out."""
     rows, connected = [], {edge.source for edge in status.edges}
     for node in status.nodes:
@@ -233,15 +247,16 @@ def _ports_table(status: Status) -> str:
             names = [node.name, node.kind] if is_first_row else ["", ""]
             counts = [f"{node.errors:,}", f"{node.late:,}", f"{node.dropped:,}"] if is_first_row else ["", "", ""]
             rows.append([*names, f"→ {port}" if direction == "in" else f"{port} →", f"{items:,}", *counts])
-    return _table(["node", "kind", "port", "items", "errors", "late", "dropped"], rows, numbers_from=3)
+    return table(["node", "kind", "port", "items", "errors", "late", "dropped"], rows, numbers_from=3)
 
 
-def _edges_table(status: Status) -> str:
+def edges_table(status: Status) -> str:
+    """Return a table with a row for each edge."""
     rows = [[f"{e.source} → {e.target}", f"{e.sent:,}", f"{e.received:,}", f"{e.dropped:,}"] for e in status.edges]
-    return _table(["edge", "sent", "received", "dropped"], rows, numbers_from=1)
+    return table(["edge", "sent", "received", "dropped"], rows, numbers_from=1)
 
 
-def _table(head: Sequence[str], rows: Iterable[Sequence[str]], numbers_from: int) -> str:
+def table(head: Sequence[str], rows: Iterable[Sequence[str]], numbers_from: int) -> str:
     """Return an HTML table. The columns from the index `numbers_from` on are aligned to the right."""
 
     def cells(row: Sequence[str], tag: str, more: str = "") -> str:

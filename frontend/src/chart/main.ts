@@ -26,7 +26,6 @@ async function render({ model, el }: { model: ChartModel & Managed; el: HTMLElem
     show: (answer, buffers) => view.show(answer, buffers),
     lost: () => view.complain("The kernel is gone, so this chart no longer changes. Run the cell again."),
   });
-  el.classList.add("sw-sink-widget");
   el.append(view.element);
   return () => {
     lease.close();

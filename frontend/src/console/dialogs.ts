@@ -290,7 +290,7 @@ export class Dialogs {
   explainNoFile(openSettings: () => void) {
     const { dialog, close } = this.ask(
       "This run has no file to reload",
-      h("p", {}, "The tab Settings changes its settings, and arguments such as concurrency and lag, while it runs."),
+      h("p", {}, "Under Settings you can change it while it runs, also arguments such as concurrency and lag."),
       h(
         "p",
         {},

@@ -1,6 +1,6 @@
 // A view is a console or a single widget in the page. It is drawn, and asks for frames, only while it can be seen.
 
-import { keepKeys, type Part, setAttribute } from "./dom.js";
+import { keepKeys, type Part } from "./dom.js";
 import type { Link } from "./link.js";
 import { Selection } from "./selection.js";
 import type { Store } from "./store.js";
@@ -40,7 +40,6 @@ export function showView(link: Link, el: HTMLElement, page: MakePage, { selectio
   };
   const drawParts = () => {
     drawnAt = performance.now();
-    setAttribute(root, "data-chosen", selection.current !== null);
     for (const part of parts) update(part);
   };
   const ask = () => {

@@ -24,7 +24,6 @@ async function render({ model, el }: { model: TableModel & Managed; el: HTMLElem
   });
   lease.ended = Boolean(model.get("last").ended);
   if (lease.ended) view.show(model.get("last"));
-  el.classList.add("sw-sink-widget");
   el.append(view.element);
   return () => lease.close();
 }

@@ -23,7 +23,6 @@ export function show(parent: HTMLElement, scenes: string, bokeh: Promise<Library
 
 async function render({ model, el }: { model: TraceModel & Managed; el: HTMLElement }): Promise<() => void> {
   await keepReceiving(model);
-  el.classList.add("sw-sink-widget");
   return show(el, model.get("_scenes"), library(model, model.get("_bokeh")));
 }
 

@@ -148,5 +148,4 @@ cape")for(let o of this.panels)o.choose([]);else return;e.preventDefault()}jump(
 last?t.marks[this.tick-1]:void 0;s&&(({x:i})=>i<this.viewport.x[0]||i>this.viewport.x[1])(s)&&this.show(Q(this.viewport,s)),this.redraw()}toggle(){if(this.playing){this.pause();return}let{x:e}=this.viewport,
 t=this.tick<this.last?this.tick+1:Math.max(1,Math.ceil(e[0])),s=performance.now(),o=()=>{let i=performance.now(),[a,r]=this.viewport.x;t+=Math.min(i-s,250)/1e3*Math.max(1/Je,(r-a)/Ke),s=i,Math.floor(t)!==
 this.tick&&this.goTo(Math.floor(t)),this.playing=requestAnimationFrame(o),this.tick===this.last&&this.pause()};S(this.play,"Pause"),o()}pause(){cancelAnimationFrame(this.playing),this.playing=0,S(this.
-play,"Play")}};function Ge(n,e,t){let s=new z(ne(e),t);return n.append(s.element),()=>s.close()}async function Ye({model:n,el:e}){return await se(n),e.classList.add("sw-sink-widget"),Ge(e,n.get("_scenes"),te(n,n.get(
-"_bokeh")))}var It={render:Ye};export{It as default,Ge as show};
+play,"Play")}};function Ge(n,e,t){let s=new z(ne(e),t);return n.append(s.element),()=>s.close()}async function Ye({model:n,el:e}){return await se(n),Ge(e,n.get("_scenes"),te(n,n.get("_bokeh")))}var It={render:Ye};export{It as default,Ge as show};

@@ -93,7 +93,7 @@ class Nodes(SingleWidget):
 
 
 class Diagram(SingleWidget):
-    """Shows the live graph of a run, and the side panel of the node that is chosen. See `SingleWidget`."""
+    """Shows the live graph of a run, and the drawer of the node that is chosen. See `SingleWidget`."""
 
     _kind = "Diagram"
 

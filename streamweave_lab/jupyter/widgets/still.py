@@ -20,14 +20,14 @@ def still(kind: str, status: Status, *, timed: bool) -> str:
     """Return the widget of this kind as HTML without scripts, from the pieces of the console's static view."""
     end = ending(status)
     if end is not None:
-        html = view._title(status, end) + _WITH_FIGURES[kind](status)
+        html = view.heading(status, end) + _WITH_FIGURES[kind](status)
     elif timed:
-        html = view._title_of_moment(status) + _WITH_FIGURES[kind](status)
+        html = view.heading_of_moment(status) + _WITH_FIGURES[kind](status)
     else:
-        html = view._name(status) + _without_figures(kind, status)
+        html = view.name_of(status) + _without_figures(kind, status)
     if timed and kind == "Readiness":
-        html += view._lines((each.sentence for each in status.findings), "warning")
-    return f'<div style="{view._BOX};{view._FRAME}">{html}</div>'
+        html += view.tinted_lines((each.sentence for each in status.findings), "warning")
+    return view.boxed(html)
 
 
 def _without_figures(kind: str, status: Status) -> str:
@@ -35,20 +35,16 @@ def _without_figures(kind: str, status: Status) -> str:
         case "Diagram":
             return f"<div>{view.drawing(status, counts=False)}</div>"
         case "Nodes":
-            return view._table(["node", "kind"], ([node.name, node.kind] for node in status.nodes), numbers_from=2)
+            return view.table(["node", "kind"], ([node.name, node.kind] for node in status.nodes), numbers_from=2)
         case "Settings" | "Controls":
             return _WITH_FIGURES[kind](status)
         case _:
             return _figure(kind, "…", "the run had not ended when this was shown")
 
 
-def _quiet(text: str) -> str:
-    return f'<div style="{view._QUIET}">{escape(text)}</div>'
-
-
 def _figure(name: str, value: str, note: str) -> str:
     large = f'<strong style="font-size:26px">{escape(value)}</strong>'
-    return f'<div style="margin-top:8px">{_quiet(name)}{large}{_quiet(note)}</div>'
+    return f'<div style="margin-top:8px">{view.quiet(name)}{large}{view.quiet(note)}</div>'
 
 
 def _throughput(status: Status) -> str:
@@ -70,7 +66,7 @@ def _frontier(status: Status) -> str:
 
 def _frontiers(status: Status) -> str:
     rows = ([node.name, _event_time(node.frontier)] for node in status.nodes)
-    return view._table(["node", "frontier"], rows, numbers_from=1)
+    return view.table(["node", "frontier"], rows, numbers_from=1)
 
 
 def _event_time(seconds: float | None) -> str:
@@ -80,20 +76,20 @@ def _event_time(seconds: float | None) -> str:
 def _settings(status: Status) -> str:
     config = settings(status.config)
     if not config or not config["rows"]:
-        return _quiet("The run has no settings.")
+        return view.quiet("The run has no settings.")
     rows = ([name, value] for name, value, _source in config["rows"])  # a source may name a temporary file
-    return view._table(["setting", "value"], rows, numbers_from=2)
+    return view.table(["setting", "value"], rows, numbers_from=2)
 
 
 _WITH_FIGURES: dict[str, Callable[[Status], str]] = {
     "Readiness": lambda _: "",  # the title says it
     "Throughput": _throughput,
     "Backpressure": _bottleneck,
-    "Backpressure table": lambda status: _bottleneck(status) + view._edges_table(status),
+    "Backpressure table": lambda status: _bottleneck(status) + view.edges_table(status),
     "Frontier": _frontier,
     "Frontier table": lambda status: _frontier(status) + _frontiers(status),
-    "Nodes": view._ports_table,
+    "Nodes": view.ports_table,
     "Diagram": lambda status: f"<div>{view.marked_drawing(status)}</div>",
     "Settings": _settings,
-    "Controls": lambda _: _quiet("Pause, Reload and Drain need a kernel and a working run."),
+    "Controls": lambda _: view.quiet("Pause, Reload and Drain need a kernel and a working run."),
 }
