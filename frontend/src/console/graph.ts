@@ -7,7 +7,7 @@ import { Camera } from "./graph/camera.js";
 import { finder } from "./graph/finder.js";
 import { Flow } from "./graph/flow.js";
 import { followPointer } from "./graph/gestures.js";
-import { foldedAtFirst, type Group, groupsOf, without } from "./graph/groups.js";
+import { foldedAtFirst, type Group, groupsOf, mainGroupsOf, without } from "./graph/groups.js";
 import { Lettering } from "./graph/lettering.js";
 import { Overview } from "./graph/overview.js";
 import { type Paper, paperFor } from "./graph/paper.js";
@@ -52,7 +52,7 @@ class GraphPanel {
   private readonly foldAll = h("button", {
     type: "button",
     class: "sw-button",
-    onclick: () => this.foldOrUnfoldAll(),
+    onclick: () => this.setFolded(this.isAllFolded() ? [] : this.mainGroups),
   });
   // In the next frame, because a new height inside the observer's callback is reported as an error.
   private readonly resizes = new ResizeObserver(() => requestAnimationFrame(() => this.resize()));
@@ -60,6 +60,7 @@ class GraphPanel {
   private readonly flow: Flow;
   private readonly write: Writer;
   private readonly groups: Group[];
+  private readonly mainGroups: Group[];
   private folded: Group[];
   private shape: Shape;
   private sheet: Paper | undefined;
@@ -82,6 +83,7 @@ class GraphPanel {
     this.write = linkWriter(store, selection);
     this.flow = new Flow(store);
     this.groups = groupsOf(topology);
+    this.mainGroups = mainGroupsOf(topology, this.groups);
     this.folded = foldedAtFirst(topology, this.groups);
     this.shape = shapeOf(topology, this.groups, this.folded);
     this.finder = finder(
@@ -161,7 +163,7 @@ class GraphPanel {
     setAttribute(this.drawing, "data-direction", placed.direction);
     setStyle(this.paper, "height", `${height}px`);
     setVisible(this.overview.element, hasMap);
-    setText(this.foldAll, this.folded.length ? "Unfold all" : "Fold all");
+    setText(this.foldAll, this.isAllFolded() ? "Unfold all" : "Fold all");
     camera.frame(this.sheet, placed.boxes[shape.cardOf[this.anchor]]);
     if (hadFocus && this.scene !== before) this.scene?.focus(this.anchor, before?.focused);
   }
@@ -171,6 +173,7 @@ class GraphPanel {
     this.isWhole = true;
     this.layOut();
     this.camera.fit();
+    this.element.scrollIntoView({ block: "nearest" });
   }
 
   private setFolded(groups: Group[]): void {
@@ -181,12 +184,9 @@ class GraphPanel {
     this.layOut();
   }
 
-  private foldOrUnfoldAll(): void {
-    const { groups } = this;
-    // One card for everything says little, so that is the last choice.
-    const inner = groups.filter(({ nodes }) => nodes.length < this.shape.cardOf.length);
-    const choices = [foldedAtFirst(this.store.topology, groups), inner.filter(({ kind }) => kind === "part"), inner];
-    this.setFolded(this.folded.length ? [] : (choices.find(({ length }) => length) ?? groups));
+  private isAllFolded(): boolean {
+    const { cards, cardOf } = this.shape;
+    return this.mainGroups.every(({ nodes }) => nodes.every((node) => cards[cardOf[node]].group));
   }
 
   private fold(group: Group, node = group.nodes[0]): void {
@@ -194,6 +194,7 @@ class GraphPanel {
     this.setFolded(
       this.folded.includes(group) ? this.folded.filter((each) => each !== group) : [...this.folded, group],
     );
+    this.scene?.focus(node);
     this.scene?.reveal(node).scrollIntoView({ block: "nearest" });
   }
 
@@ -245,7 +246,6 @@ class GraphPanel {
     else if (key === "-") this.camera.zoom(1 / ZOOM);
     else if (key === "0") this.fit();
     else if (key === "/") this.finder.focus();
-    else if (key === "Escape" && this.selection.current) this.selection.select(null);
     else return false;
     return true;
   }

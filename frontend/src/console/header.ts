@@ -81,7 +81,7 @@ function reasonsText(store: Store): string {
   if (failure) return failure.losses; // the rest is in the panel below
   if (store.over) return store.summary.ending?.sentence ?? "";
   if (store.end) return `the run ${store.end.outcome}`;
-  return reasonsOf(store).join(" · ");
+  return reasonsOf(store).join("\n");
 }
 
 function needsWarning(store: Store): boolean {

@@ -56,6 +56,10 @@ export function showView(link: Link, el: HTMLElement, page: MakePage, { selectio
   listeners.add(chosen);
   const { root, parts } = page(link, selection, ask);
   keepKeys(root);
+  root.addEventListener("keydown", ({ key, target }) => {
+    // Escape closes the drawer from whatever has opened it.
+    if (key === "Escape" && (target as Element).closest(".sw-drawing, .sw-node-link, tr")) selection.select(null);
+  });
   el.append(root);
 
   const look = () => {

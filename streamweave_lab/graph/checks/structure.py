@@ -66,7 +66,7 @@ def check_drawing(
         cycle = _find_cycle(unordered, edges)
         problems.append(
             f"it has a cycle: {cycle}; a graph must flow one way. To process an item repeatedly, "
-            f"use sw.Iterate(name, f, until=…, limit=…)"
+            f"use sw.Iterate(name, f, until=…, limit=…). To use a part twice, use part.copy(name)"
         )
     if problems:
         raise GraphError(_message(owner, problems))

@@ -12,11 +12,11 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.parts.part import Part
 
 
-def mimebundle_of(drawn: Graph | Part) -> dict[str, str]:
+def mimebundle_of(drawn: Graph | Part, within: tuple[str, ...] = ()) -> dict[str, str]:
     """Return what Jupyter shows. The HTML has an image, because untrusted notebooks lose their inline SVG."""
     return {
         "text/plain": str(drawn),
-        "text/html": svg.draw_html_image(shape_of(drawn)),
+        "text/html": svg.draw_html_image(shape_of(drawn, within)),
         "image/svg+xml": drawn.svg(),
         "text/vnd.mermaid": drawn.mermaid(),
     }

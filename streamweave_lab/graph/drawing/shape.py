@@ -47,10 +47,10 @@ class GraphShape:
     edges: tuple[EdgeShape, ...]
 
 
-def shape_of(graph: Graph | Part) -> GraphShape:
-    """Return the shape of a graph, or of what is inside a part."""
+def shape_of(graph: Graph | Part, within: tuple[str, ...] = ()) -> GraphShape:
+    """Return the shape of a graph, or of what is inside a part. `within` names parts around all of it."""
     nodes = tuple(
-        NodeShape(node.name, node.kind, role_of(node), graph._membership.get(node.name, ())) for node in graph
+        NodeShape(node.name, node.kind, role_of(node), within + graph._membership.get(node.name, ())) for node in graph
     )
     return GraphShape(graph.name, nodes, tuple(EdgeShape(repr(e.source), repr(e.target)) for e in graph.edges))
 

@@ -147,6 +147,8 @@ def _draw_labels(placed: Placed) -> Iterable[str]:
 def _draw_card(card: Card, placed: Placed, tone: Tone | None) -> str:
     node, box = card.node, placed.boxes[card]
     paint = _paint(fill="step" if node.role == "step" else "end", stroke="rim")
+    if any(wire.is_tag for wire in card.ins):
+        paint += _DASHES["error"]
     if tone:
         paint = _paint(fill=tone, stroke=f"{tone} rim") + ' stroke-width="2"'
     parts = [

@@ -180,13 +180,13 @@ class Part(Inlet[I_contra], Outlet[O_co]):
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, str]:
         from streamweave_lab.graph.drawing.notebook import mimebundle_of
 
-        return mimebundle_of(self)
+        return mimebundle_of(self, (self.name,))
 
     def svg(self) -> str:
-        """Return a drawing of what is inside the part, as `Graph.svg` does."""
+        """Return a drawing of the part in its frame, as `Graph.svg` does."""
         from streamweave_lab.graph.drawing import svg
 
-        return svg.draw_svg(shape_of(self))
+        return svg.draw_svg(shape_of(self, (self.name,)))
 
     def mermaid(self, style: Style = "edges") -> str:
         """Return a flowchart of what is inside the part, as `Graph.mermaid` does."""

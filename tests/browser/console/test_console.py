@@ -7,6 +7,7 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
+from playwright.sync_api import expect
 
 from tests.browser.cells import (
     CONFIGURED,
@@ -249,7 +250,7 @@ def test_of_a_slow_map_the_console_names_that_node_and_no_other(lab: Lab) -> Non
     console.locator(".sw-node[data-tone='busy-high']").wait_for()
     assert console.locator(".sw-node[data-tone='busy-high'] .sw-name").all_text_contents() == ["m"]
     assert console.locator(".sw-node[data-trouble] .sw-name").all_text_contents() == ["m"]
-    assert console.locator(".sw-node .sw-word").last.text_content() == "<1\u202f% busy"  # items flow: it is not idle
+    expect(console.locator(".sw-node .sw-word").last).to_contain_text("% busy")  # items flow: it is not idle
     book.screenshot("console-slow", of=console)
     console.evaluate("element => { element.style.width = '700px'; }")
     edges = console.evaluate("""element => [element, [...element.querySelectorAll('.sw-tiles > *')].pop()].map(

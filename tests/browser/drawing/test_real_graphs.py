@@ -5,6 +5,7 @@ from functools import partial
 import pytest
 from playwright.sync_api import expect
 
+import streamweave_lab as sw
 from tests.browser.axe import findings
 from tests.browser.drawing.reading import read
 from tests.graph.drawing import samples
@@ -48,11 +49,19 @@ def test_a_part_folds_by_pointer_and_keys_into_a_card_with_its_rates(page):
     card = drawing.locator("[data-role='group']")
     assert card.locator(".sw-kind, .sw-speed").all_text_contents() == ["3 nodes", "3 → 3"]
     assert (read(drawing)[1], findings(page.page, ".sw-graph")) == ([], [])
-    card.press("Enter")
+    page.page.keyboard.press("c")
     assert places(drawing) == before
     page.page.keyboard.press("c")
     expect(card).to_be_focused()
     assert card.locator(".sw-kind").text_content() == "2 nodes"
+
+
+def test_a_fold_names_the_node_that_drops_late_items(page):
+    part = sw.Part("sums", sw.Map("parse", int) >> sw.Window("hourly", sw.count(), sw.Tumbling(seconds=10)))
+    graph = sw.Graph("g", sw.Replay("rows", [1, 50, 2, 3], time=float) >> part >> sw.Count("end"))
+    drawing = shown(page, graph.run_to_end().status())
+    drawing.locator(".sw-part-title").click()
+    assert drawing.locator("[data-trouble] :is(.sw-refusals, .sw-inside)").all_text_contents() == ["2 late", "hourly"]
 
 
 def test_a_large_graph_begins_folded_shows_trouble_in_place_and_a_link_leads_to_it(page):
@@ -70,7 +79,10 @@ def test_a_large_graph_begins_folded_shows_trouble_in_place_and_a_link_leads_to_
     assert places(drawing) == before
     page.find(".sw-legend").get_by_role("link", name="line9_step6").click()
     expect(drawing.locator("[data-name='line9_step6']")).to_be_in_viewport()
+    page.page.keyboard.press("Escape")
+    expect(page.find(".sw-drawer")).to_be_hidden()
 
+    page.find("button", has_text="Fold all").click()
     page.find("button", has_text="Unfold all").click()
     paper = drawing.bounding_box()
     assert page.find(".sw-overview").bounding_box()["x"] >= paper["x"] + paper["width"]

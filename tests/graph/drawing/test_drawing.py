@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+import streamweave_lab as sw
 from streamweave_lab.graph.drawing.layout.sizes import text_width
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.drawing.svg import COLOURS, GraphLook, NodeLook, draw_html_image, draw_svg
@@ -149,6 +150,7 @@ def test_trouble_has_a_colour_and_a_caption(flights):
 
 
 def test_parts_have_frames_and_edges_to_a_shared_sink_for_errors_are_tags():
+    assert texts(sw.Part("clean", sw.Map("parse", int)).svg()) == ["clean", "parse", "Map"]
     assert texts(samples.detour().svg()).count("client") == 2
     assert texts(samples.regions().svg()).count("dead_letters") == 1 + 6
 

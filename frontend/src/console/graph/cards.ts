@@ -40,6 +40,7 @@ export function cardFigure(setting: Setting, index: number): CardFigure {
     {
       class: "sw-node",
       "data-role": role,
+      "data-tagged": shape.wires.some(({ to, isTag }) => isTag && to === index),
       transform: `translate(${box.x} ${box.y})`,
       "aria-expanded": group && "false",
     },
@@ -48,14 +49,27 @@ export function cardFigure(setting: Setting, index: number): CardFigure {
     ...texts.elements,
   );
   const rates = group ? portsAround(setting, index) : [store.mainPorts[nodes[0]]];
-  const edits = () => nodes.map((node) => editOf(store.summary, named(node))).filter(Boolean);
+  const hasErrorTag = shape.wires.some(({ from, out, isTag }) => isTag && from === index && out === "error");
+  const editedNodes = () => nodes.map(named).filter((node) => editOf(store.summary, node));
   const refusedBy = (node: number) => store.last?.errors[node] ?? 0;
   const unguarded = new Set(nodes.filter((node) => !store.isConnected(`${named(node)}.error`)));
+  const lateDroppedBy = (node: number) => {
+    const loss = store.summary.losses?.find(({ cause, place }) => cause === "late" && place === named(node));
+    return loss?.advice ? (store.last?.late[node] ?? 0) : 0; // a loss that is cured has no advice
+  };
+  const losesItems = (node: number) => (unguarded.has(node) && refusedBy(node) > 0) || lateDroppedBy(node) > 0;
+  const refusalsText = () => {
+    const late = sum(nodes.map(lateDroppedBy));
+    // A tag counts its own items.
+    const refused = sum(nodes.filter((node) => !hasErrorTag || unguarded.has(node)).map(refusedBy));
+    if (late) return `${shortCount(late)} late`;
+    return refused ? `${shortCount(refused)} refused` : "";
+  };
   const worstFirst = () =>
     nodes
       .map((node) => {
         const state = store.node(node);
-        return { node, state, urgency: urgencyOf(state, unguarded.has(node) && refusedBy(node) > 0) };
+        return { node, state, urgency: urgencyOf(state, losesItems(node)) };
       })
       .sort((a, b) => b.urgency - a.urgency);
   const figure: CardFigure = {
@@ -68,8 +82,9 @@ export function cardFigure(setting: Setting, index: number): CardFigure {
       const [{ state }] = worstFirst();
       const speed = rates.map((ports) => flow.long(flow.amount(ports))).join(" → ");
       const numbers = `${speed}, ${workOf(state)}, ${percent(state.blocked)} blocked`;
+      const edits = editedNodes().map((node) => editOf(store.summary, node));
       const found = nodes.flatMap((node) => findingsAt(store.summary, named(node)));
-      return [`${what}: ${numbers}${group ? ". Click to unfold." : ""}`, ...found, ...new Set(edits())].join("\n");
+      return [`${what}: ${numbers}${group ? ". Click to unfold." : ""}`, ...found, ...new Set(edits)].join("\n");
     },
     update(numbers) {
       const members = worstFirst();
@@ -81,7 +96,7 @@ export function cardFigure(setting: Setting, index: number): CardFigure {
       const mark = hasFailed ? "" : state.mark || (isExchangeSlow ? "slow exchange" : "");
       figure.trouble = troubled || mark ? "low" : null;
       if (hasFailed) figure.trouble = "high";
-      const edited = edits().length ? EDITED : "";
+      const edited = editedNodes().length ? EDITED : "";
       if (!edited) label.remove();
       else if (!label.parentNode) element.append(label);
       setAttribute(element, "data-marked", mark !== "");
@@ -96,9 +111,9 @@ export function cardFigure(setting: Setting, index: number): CardFigure {
       if (!numbers) return setAttribute(element, "aria-description", null);
 
       const others = troubled > 1 ? ` +${troubled - 1}` : "";
-      const inside = group && troubled ? named(node) + others : contents;
+      const notable = troubled ? named(node) + others : editedNodes()[0];
+      const inside = group ? (notable ?? contents) : "";
       const matches = group ? "" : matchText(store, node);
-      const refused = sum(nodes.map(refusedBy));
       setAttribute(
         element,
         "aria-description",
@@ -109,8 +124,7 @@ export function cardFigure(setting: Setting, index: number): CardFigure {
         kind: group && hasFailed ? work : kind,
         matches,
         mark,
-        refusals:
-          refused && !(hasFailed && (group || placed.style.notes === 1)) ? `${shortCount(refused)} refused` : "",
+        refusals: hasFailed && (group || placed.style.notes === 1) ? "" : refusalsText(),
         speed: rates.map((ports) => flow.short(ports)).join(" → "),
         work,
         isWorkNotable: tone !== "ok" && (hasFailed || state.cut || !(state.over || state.paused)),

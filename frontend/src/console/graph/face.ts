@@ -63,8 +63,7 @@ export function face({ shape, placed, lettering }: Setting, card: number) {
   const writeInOneLine = (facts: Facts) => {
     const rest = room - SPACE - lettering.width(facts.speed, STRONG);
     const needsAll = facts.mark && !fits(facts.mark, 1.2 * rest);
-    // A tag counts the refused items already.
-    const others = [tags ? "" : facts.refusals, facts.isWorkNotable ? facts.work : "", facts.matches, facts.kind];
+    const others = [facts.refusals, facts.isWorkNotable ? facts.work : "", facts.matches, facts.kind];
     const said = facts.mark || others.find((text) => text && fits(text, 1.12 * rest));
     lettering.write(speed, needsAll ? "" : facts.speed, STRONG, room);
     return lettering.write(note, said ?? "", NOTE, needsAll ? room : rest);

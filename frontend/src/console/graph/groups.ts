@@ -149,3 +149,10 @@ export function foldedAtFirst({ nodes: { length } }: Outline, groups: Group[]): 
   }
   return folded;
 }
+
+/** Return what "Fold all" folds. One card for everything says little, so that is the last choice. */
+export function mainGroupsOf(outline: Outline, groups: Group[]): Group[] {
+  const inner = groups.filter(({ nodes }) => nodes.length < outline.nodes.length);
+  const choices = [foldedAtFirst(outline, groups), inner.filter(({ kind }) => kind === "part"), inner];
+  return choices.find(({ length }) => length) ?? groups;
+}

@@ -39,7 +39,8 @@ export class Scene {
       const frame = placed.frames.get(group);
       const card = shape.cardOf[group.nodes[0]];
       if (frame) this.element.append(partFrame(group, frame, fold));
-      else if (!shape.cards[card].group) handles.set(card, foldHandle(group, placed.boxes[card], fold));
+      else if (!shape.cards[card].group && group.nodes.length > 2)
+        handles.set(card, foldHandle(group, placed.boxes[card], fold));
     }
     const wires = (asTags: boolean) => this.wires.filter((_, i) => shape.wires[i].isTag === asTags);
     for (const figure of [...wires(false), ...this.cards, ...wires(true), ...this.ports]) this.add(figure);

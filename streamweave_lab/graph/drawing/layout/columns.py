@@ -34,6 +34,8 @@ class _Band:
     blocks: list[Block]
     top: int
     bottom: int
+    has_two_bends: bool
+    """Whether links join a trunk above it while others leave one. They do so in turn, or the rows would seem linked."""
     gutter: int = 0
     """At the end of a column: where the link runs up to the next."""
 
@@ -63,19 +65,24 @@ class Stack:
         above, below = self._bands[hop.source.row], self._bands[hop.target.row]
         leaving = [(hop.start, hop.source.y + hop.source.height), (hop.start, above.bottom)]
         around = [(above.gutter, above.bottom), (above.gutter, below.top)] if above.gutter else []
+        if below.has_two_bends:
+            around = [(hop.start if hop.source.kind == "lane" else hop.end, (above.bottom + below.top) // 2)]
         return [*leaving, *around, (hop.end, below.top), (hop.end, hop.target.y)]
 
 
 def _bands_of(rows: list[list[Block]], ease: int) -> list[_Band]:
     bands, bottom = [], 0
     for row in rows:
-        sideways = max((abs(hop.end - hop.start) for block in row for hop in block.ins), default=0)
+        hops = [hop for block in row for hop in block.ins]
+        sideways = max((abs(hop.end - hop.start) for hop in hops), default=0)
+        joins = any(hop.target.kind == "lane" and len(hop.target.ins) > 2 for hop in hops)
+        has_two_bends = joins and any(hop.source.kind == "lane" and len(hop.source.outs) > 2 for hop in hops)
         top = bottom + clamp(isqrt(ease * sideways), _LEAST_BEND, _MOST_BEND)
         y = top + max(block.neck for block in row)
         for block in row:
             block.y = y
         bottom = y + max(block.height for block in row)
-        bands.append(_Band(row, top, bottom))
+        bands.append(_Band(row, top, bottom, has_two_bends))
     return bands
 
 
@@ -105,6 +112,7 @@ def _wrapped(bands: list[_Band], room: Room) -> list[list[_Band]]:
 def _cut(bands: list[_Band], count: int) -> list[list[_Band]]:
     """Return up to `count` columns of about the same height. A column can end only where a single link goes on."""
     places = [i for i, band in enumerate(bands) if sum(len(block.ins) for block in band.blocks) == 1]
+    places = [i for i in places if 1 < i < len(bands) - 1]  # a single row is not worth the detour
     heights = (n * _height(bands) / count for n in range(1, count))
     starts = {min(places, key=lambda i: abs(bands[i].top - y), default=0) for y in heights}
     return [bands[start:end] for start, end in pairwise(sorted({0, *starts, len(bands)}))]

@@ -19,6 +19,8 @@ interface Band {
   blocks: Block[];
   top: number;
   bottom: number;
+  /** Whether links join a trunk above it while others leave one. They do so in turn, or the rows would seem linked. */
+  hasTwoBends: boolean;
   /** At the end of a column: where the link runs up to the next. */
   gutter?: number;
 }
@@ -45,9 +47,10 @@ export function stack(rows: Block[][], room: Size) {
   }
   const wayOf = (hop: Link): Point[] => {
     const { bottom, gutter } = bands[hop.from.row];
-    const { top } = bands[hop.to.row];
+    const { top, hasTwoBends } = bands[hop.to.row];
     const at = (x: number, ...heights: number[]) => heights.map((y) => ({ x, y }));
     const around = gutter ? at(gutter, bottom, top) : [];
+    if (hasTwoBends) around.push(...at(hop.from.kind === "lane" ? startOf(hop) : endOf(hop), half(bottom + top)));
     return [...at(startOf(hop), hop.from.y + hop.from.height, bottom), ...around, ...at(endOf(hop), top, hop.to.y)];
   };
   return { width, height, wayOf };
@@ -56,12 +59,15 @@ export function stack(rows: Block[][], room: Size) {
 function bandsOf(rows: Block[][], ease: number): Band[] {
   let bottom = 0;
   return rows.map((blocks) => {
-    const sideways = Math.max(0, ...blocks.flatMap(({ ins }) => ins.map((hop) => Math.abs(endOf(hop) - startOf(hop)))));
+    const hops = blocks.flatMap(({ ins }) => ins);
+    const sideways = Math.max(0, ...hops.map((hop) => Math.abs(endOf(hop) - startOf(hop))));
+    const joins = hops.some(({ to }) => to.kind === "lane" && to.ins.length > 2);
+    const hasTwoBends = joins && hops.some(({ from }) => from.kind === "lane" && from.outs.length > 2);
     const top = bottom + clamp(Math.floor(Math.sqrt(ease * sideways)), LEAST_BEND, MOST_BEND);
     const y = top + Math.max(...blocks.map(({ neck }) => neck));
     for (const block of blocks) block.y = y;
     bottom = y + Math.max(...blocks.map(({ height }) => height));
-    return { blocks, top, bottom };
+    return { blocks, top, bottom, hasTwoBends };
   });
 }
 
@@ -89,7 +95,8 @@ function wrapped(bands: Band[], room: Size): Band[][] {
 
 /** Return up to `count` columns of about the same height. A column can end only where a single link goes on. */
 function cut(bands: Band[], count: number): Band[][] {
-  const places = [...bands.keys()].filter((i) => bands[i].blocks.flatMap(({ ins }) => ins).length === 1);
+  const inner = [...bands.keys()].slice(2, -1); // a single row is not worth the detour
+  const places = inner.filter((i) => bands[i].blocks.flatMap(({ ins }) => ins).length === 1);
   const nearest = (y: number) => sortedBy(places, (i) => Math.abs(bands[i].top - y))[0] ?? 0;
   const starts = [...new Set(Array.from({ length: count }, (_, i) => i && nearest((i * heightOf(bands)) / count)))];
   return starts.map((start, i) => bands.slice(start, starts[i + 1]));
