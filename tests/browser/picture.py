@@ -19,13 +19,14 @@ import asyncio, itertools, math, random, time
 import streamweave_lab as sw
 
 async def feed(share):
-    dice = random.Random(1)
+    dice, start = random.Random(1), time.time()
     for n in itertools.count():
-        if n % 50 == 0:
-            await asyncio.sleep(dice.uniform(0.05, 0.15))
+        at = start + n / 150 + math.sin(n / 500)
+        if n % 10 == 0:
+            await asyncio.sleep(at - time.time())
         if dice.random() < share:
             price = "1,5" if dice.random() < 0.002 else "9.5"
-            yield {"id": n, "at": time.time(), "basket": str(n) * 700, "price": price}
+            yield {"id": n, "at": at, "basket": str(n) * 1000, "price": price}
 
 async def score(row):
     await asyncio.sleep(0.02)
