@@ -214,13 +214,14 @@ class GraphPanel {
     if (node >= 0) this.show(node);
   }
 
-  /** Show what was chosen elsewhere, such as by a link. What was chosen in the drawing is in view already. */
+  /** Show what was chosen elsewhere, by a link or in a table. What was chosen in the drawing is in view already. */
   private follow(): void {
     this.chosen = this.selection.current;
     const node = this.store.topology.nodes.findIndex(({ name }) => name === this.selection.node);
     if (node < 0) return;
-    if (this.drawing.matches(":focus-within")) this.anchor = node;
-    else this.show(node)?.scrollIntoView({ block: "nearest" });
+    this.anchor = node;
+    if (this.selection.isLink) this.show(node)?.scrollIntoView({ block: "nearest" });
+    else if (!this.drawing.matches(":focus-within")) this.scene?.reveal(node);
   }
 
   private mark(found: number[], current: number | undefined): void {
@@ -230,7 +231,7 @@ class GraphPanel {
   }
 
   private open(node: number): void {
-    this.show(node)?.scrollIntoView({ block: "nearest" });
+    this.show(node);
     this.scene?.focus(node);
     this.selection.select({ kind: "node", name: this.store.topology.nodes[node].name });
   }

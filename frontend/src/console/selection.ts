@@ -13,6 +13,8 @@ export interface Selected {
 
 export class Selection {
   current: Selected | null = null;
+  /** Whether it was chosen by a link, which may move the page. A row or a card stays under the pointer. */
+  isLink = false;
 
   constructor(
     private readonly topology: Topology,
@@ -26,7 +28,8 @@ export class Selection {
     return kind === "node" ? name : nodeOf(name.split(" -> ")[0]);
   }
 
-  select(next: Selected | null): void {
+  select(next: Selected | null, isLink = true): void {
+    this.isLink = isLink;
     this.current = next;
     this.changed();
   }
@@ -34,7 +37,7 @@ export class Selection {
   /** Choose it, or nothing if it is chosen already. A number is the index of a node. */
   toggle(what: Selected | number): void {
     const next: Selected = typeof what === "number" ? { kind: "node", name: this.topology.nodes[what].name } : what;
-    this.select(this.is(next.kind, next.name) ? null : next);
+    this.select(this.is(next.kind, next.name) ? null : next, false);
   }
 
   is(kind: Selected["kind"], name: string): boolean {

@@ -29,7 +29,7 @@ def test_a_long_table_is_sorted_filtered_and_walked_by_key_with_few_rows_in_the_
     expect(ports.locator("tr[aria-current] th")).to_have_text("sink-0")
     expect(rows.last).to_be_in_viewport()
     page.tab("Events")
-    page.tab("Ports")
+    page.tab("Ports").evaluate("panel => panel.scrollIntoView()")
     expect(rows.nth(8)).to_be_in_viewport()
     ports.get_by_label("Filter Ports").fill("SINK 17")
     assert rows.locator("th").all_inner_texts() == ["sink-17"]

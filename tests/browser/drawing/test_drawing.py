@@ -63,7 +63,7 @@ def test_a_small_graph_fits_shows_each_step_and_is_walked_by_keys(lab: Lab) -> N
     figure(console, "parse").and_(console.locator("[aria-pressed='true']")).wait_for()
     for name in ("parse.error", "parse.error -> bad.in"):
         page.wait_for_function(_ALL_READABLE)
-        figure(console, name).locator(".sw-halo, .sw-reach").click()
+        figure(console, name).locator(".sw-halo, .sw-port").click()
         figure(console, name).and_(console.locator("[aria-pressed='true']")).wait_for()
     book.screenshot("drawing-chosen")
     console.evaluate("element => { element.style.width = '480px'; }")

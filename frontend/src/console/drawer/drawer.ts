@@ -84,8 +84,9 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
         sheetOf(link, subjectOf(store.topology, current), { want, redraw: update, shut, selection }, current.tab);
       element.replaceChildren(sheet?.element ?? "");
       setVisible(element, sheet !== null);
-      // A choice in a table must not scroll that table away.
-      if (opens) place.open(isFromInside || !opener?.closest(".sw-tabs"));
+      // The row of a table that was chosen stays in view, although the drawer opens above it.
+      const row = selection.isLink ? null : opener?.closest("tr");
+      if (opens) place.open(row ?? element);
     }
     place.update();
     wanted = [];

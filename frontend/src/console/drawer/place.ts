@@ -54,11 +54,11 @@ export class Place {
     for (const kind of ["scroll", "resize", "focusin"]) addEventListener(kind, () => this.update(), options);
   }
 
-  /** Place the drawer for a new choice. The page scrolls only if neither side of the node has room. */
-  open(mayScroll: boolean): void {
+  /** Place the drawer for a new choice. The page scrolls only as far as `inView` needs. */
+  open(inView: Element): void {
     this.isAbove = true;
     this.update();
-    if (mayScroll) this.drawer.scrollIntoView({ block: "nearest" });
+    inView.scrollIntoView({ block: "nearest" });
   }
 
   update(): void {
