@@ -45,8 +45,10 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.values.tabular import from_run
 from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.ending import how_ended
 from streamweave_lab.status.losses import order_topic
 from streamweave_lab.status.shards.combined import combine
+from streamweave_lab.status.signals.yields import NO_MATCHES, tallies_in, warnings_at_the_end
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.tracing.trace import Trace
@@ -135,6 +137,10 @@ def run_shards_to_end(graph: Graph, config: Config | None, shards: int) -> Shard
     ended = run_here(cluster.run, cluster.stop, is_virtual=True, nodes=graph)
     for run in ended.shards.values():
         raise_failure(run)
+    status = ended.status()
+    if how_ended(status) == "finished":  # a shard cannot tell whether a join has matched on another one
+        for node, sentence in warnings_at_the_end(graph, tallies_in(status), status.events):
+            ended._first.execution.events.add(NO_MATCHES, sentence, level="warning", node=node)
     return ended
 
 

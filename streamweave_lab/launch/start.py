@@ -17,7 +17,6 @@ from streamweave_lab.engine.resuming.resume import CheckpointOptions, resume_cho
 from streamweave_lab.engine.starting.given_store import given_store
 from streamweave_lab.launch.resume import find_resume
 from streamweave_lab.status.losses import leftovers_text
-from streamweave_lab.status.signals.yields import tallies_in, warnings_at_the_end
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -128,10 +127,7 @@ def run_to_end(
                 "or use graph.start(workers=2, store=…) for shards that keep their state"
             )
         run = run_shards_to_end(graph, config, shards)
-        status = run.status()
-        losses = status.losses
-        for _, sentence in warnings_at_the_end(graph, tallies_in(status), status.events):
-            warn(f"run {graph.name!r}: {sentence}")
+        losses = run.status().losses
         if leftovers := leftovers_text(losses, is_orderly=True):  # these shards have no coordinator to warn
             warn(f"run {graph.name!r}: {leftovers}")
     warn_of_losses(graph.name, losses, own_frames=2)  # point at the caller of `Graph.run_to_end`

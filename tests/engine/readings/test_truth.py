@@ -122,6 +122,7 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
     document = json.loads(status.model_dump_json())
     assert document["status_version"] == 1
     assert document["nodes"][0] | {"run_seconds": 0} == {
+        "part": [],
         "name": "n",
         "kind": "Replay",
         "role": "source",

@@ -281,8 +281,9 @@ def test_a_script_warns_once_of_a_join_that_matched_nothing(key: Any, words: lis
     left = sw.Replay("left", [{"id": n, "at": n} for n in range(100)], time="at")
     right = sw.Replay("right", [{"id": key(n), "at": n} for n in range(100)], time="at")
     with warnings.catch_warnings(record=True, action="always") as caught:
-        sw.Graph("shop", *join(left, right)).run_to_end(**options)
+        run = sw.Graph("shop", *join(left, right)).run_to_end(**options)
     texts = {str(each.message) for each in caught}
+    assert all(any(word in event.message for event in run.status().events) for word in words)
     assert all(word in text for word, text in zip(words, texts, strict=True))
 
 
