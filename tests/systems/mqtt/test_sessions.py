@@ -107,6 +107,7 @@ def test_after_the_broker_lost_the_session_the_source_subscribes_again_and_repor
         broker.wait_for_subscriber("t", 2)
         broker.publish("t", [1])
         assert got(run, 2) == [0, 1]
+        until(run, lambda: events(run, "source.gap"))  # another thread can see the items of a slice before its events
         [said] = events(run, "source.gap")
         assert "has lost the session" in said
 
@@ -134,6 +135,7 @@ def test_messages_that_a_full_queue_has_dropped_are_a_gap(broker, topic, store):
     with running(reading(broker.address, topic, on_gap="continue"), store=store, resume=True) as run:
         until(run, lambda: 1101 in run["got"].items)
         assert sorted(set(run["got"].items)) == [*range(1001), 1101]
+        until(run, lambda: events(run, "source.gap"))  # another thread can see the items of a slice before its events
         assert len(events(run, "source.gap")) == 1
 
 
