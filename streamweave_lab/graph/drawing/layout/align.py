@@ -11,7 +11,7 @@ _ROUNDS = 16
 _SIDE_WEIGHT, _USUAL_WEIGHT, _PLAIN_WEIGHT, _LANES_WEIGHT = 2, 8, 32, 512
 
 _Chain = list[tuple[Block, int]]
-"""Blocks that plain links join, each with its place beside the first when all are in line."""
+"""A chain lists blocks that plain links join. Each has the x offset that keeps those links straight."""
 
 
 class _Bounds(NamedTuple):

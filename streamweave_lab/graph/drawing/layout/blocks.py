@@ -1,4 +1,4 @@
-"""What a layered drawing is made of. The work is done from top to bottom."""
+"""Blocks, pins and links make up a layered drawing, which runs from top to bottom."""
 
 from __future__ import annotations
 

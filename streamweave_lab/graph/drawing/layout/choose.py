@@ -16,7 +16,7 @@ _CHOICES: tuple[tuple[Direction, Style, int], ...] = (
 )
 """The best first, each with the percentage at which its height counts."""
 _LOW_ENOUGH = 420
-"""Up to this height a drawing is in the first view of a laptop, so that a lower one is no better."""
+"""A drawing of this height fits a laptop's screen, so a lower one gains nothing."""
 _MOST_TO_COMPARE = 60
 """With more cards, only the usual choice for large graphs is tried."""
 

@@ -102,7 +102,7 @@ def _longest_ways(order: Iterable[Block], before: Callable[[Block], Iterable[Blo
 
 
 def _first_rows(order: list[Block], below: Mapping[Block, int]) -> dict[Block, int]:
-    """Let a source begin just in time to meet the others. What only tags lead to ends with the last row."""
+    """Let a source begin just in time to meet the others. A branch that only tags feed ends in the last row."""
     above = _longest_ways(order, lambda block: (link.source for link in block.ins))
     last = max(above.values())
     only_source: dict[Block, Block | None] = {}

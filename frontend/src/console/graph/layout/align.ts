@@ -1,6 +1,7 @@
 // Move the blocks of each row sideways, so that links run straight and the drawing stays within its room.
 
-import { type Block, clamp, endOf, GAP, half, type Link, startOf, total, widthOf } from "./blocks.js";
+import { sum } from "../../frames.js";
+import { type Block, clamp, endOf, GAP, half, type Link, startOf, widthOf } from "./blocks.js";
 
 const ROUNDS = 16;
 const WEIGHTS = { side: 2, usual: 8, plain: 32, lanes: 512 };
@@ -35,34 +36,38 @@ function weightOf(link: Link): number {
 
 /** Give the blocks the nearest places to those that their links want: an isotonic regression, by pooling neighbours. */
 function settle(row: Block[], weights: Map<Link, number>, { left, right }: Bounds): void {
-  const pools: { sum: number; weight: number; blocks: Block[] }[] = [];
+  const pools: { pull: number; weight: number; blocks: Block[] }[] = [];
   const weigh = (link: Link) => weights.get(link) ?? 0;
   let offset = 0;
   for (const block of row) {
     const { ins, outs } = block;
-    const weight = total([...ins, ...outs].map(weigh)) || 1;
+    const weight = sum([...ins, ...outs].map(weigh)) || 1;
     const pulls = [
       ...ins.map((link) => weigh(link) * (startOf(link) - link.into.x)),
       ...outs.map((link) => weigh(link) * (endOf(link) - link.out.x)),
     ];
-    let pool = { sum: total(pulls) - weight * offset, weight, blocks: [block] };
-    for (let last = pools.at(-1); last && last.sum * pool.weight > pool.sum * last.weight; last = pools.at(-1)) {
+    let pool = { pull: sum(pulls) - weight * offset, weight, blocks: [block] };
+    for (let last = pools.at(-1); last && last.pull * pool.weight > pool.pull * last.weight; last = pools.at(-1)) {
       pools.pop();
-      pool = { sum: last.sum + pool.sum, weight: last.weight + pool.weight, blocks: [...last.blocks, ...pool.blocks] };
+      pool = {
+        pull: last.pull + pool.pull,
+        weight: last.weight + pool.weight,
+        blocks: [...last.blocks, ...pool.blocks],
+      };
     }
     pools.push(pool);
     offset += block.width + GAP;
   }
   const most = right - widthOf(row);
   offset = 0;
-  for (const { sum, weight, blocks } of pools)
+  for (const { pull, weight, blocks } of pools)
     for (const block of blocks) {
-      block.x = clamp(Math.floor((sum + half(weight)) / weight), left, most) + offset;
+      block.x = clamp(Math.floor((pull + half(weight)) / weight), left, most) + offset;
       offset += block.width + GAP;
     }
 }
 
-/** Blocks that plain links join, each with its place beside the first when all are in line. */
+/** A chain lists blocks that plain links join. Each has the x offset that keeps those links straight. */
 type Chain = [Block, number][];
 
 function chainFrom(first: Block): Chain {

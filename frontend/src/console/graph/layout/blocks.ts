@@ -1,6 +1,8 @@
 // What a layered drawing is made of. The work is done from top to bottom, in whole pixels.
 // Each file of this folder has a twin in graph/drawing/layout/, which draws without a browser. A test compares them.
 
+import { sum } from "../../frames.js";
+
 export type Point = { x: number; y: number };
 export type Size = { width: number; height: number };
 export type Box = Point & Size;
@@ -51,9 +53,8 @@ export const pin = (left = 0, right = 0): Pin => ({ x: 0, left, right });
 export const startOf = ({ from, out }: Link) => from.x + out.x;
 export const endOf = ({ to, into }: Link) => to.x + into.x;
 export const half = (length: number) => Math.floor(length / 2);
-export const total = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
 export const clamp = (value: number, least: number, most: number) => Math.max(least, Math.min(most, value));
-export const widthOf = (row: Block[]) => total(row.map(({ width }) => width + GAP)) - GAP;
+export const widthOf = (row: Block[]) => sum(row.map(({ width }) => width + GAP)) - GAP;
 
 export function connect(link: Link): Link {
   link.from.outs.push(link);

@@ -12,7 +12,7 @@ const CHOICES: [Direction, Style, number][] = [
   ["down", COMPACT, 115],
   ["down", SMALL, 140],
 ];
-/** Up to this height a drawing is in the first view of a laptop, so that a lower one is no better. */
+/** A drawing of this height fits a laptop's screen, so a lower one gains nothing. */
 const LOW_ENOUGH = 420;
 /** With more cards, only the usual choice for large graphs is tried. */
 const MOST_TO_COMPARE = 60;

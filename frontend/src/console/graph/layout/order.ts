@@ -1,10 +1,11 @@
 // Order the blocks of each row, and the pins of each card, so that few links cross (Sugiyama, Tagawa and Toda, 1981).
 
-import { type Block, clamp, endOf, GAP, half, type Link, sortedBy, startOf, total, widthOf } from "./blocks.js";
+import { sum } from "../../frames.js";
+import { type Block, clamp, endOf, GAP, half, type Link, sortedBy, startOf, widthOf } from "./blocks.js";
 
 const SWEEPS = 8;
 
-const mean = (numbers: number[]) => total(numbers) / numbers.length;
+const mean = (numbers: number[]) => sum(numbers) / numbers.length;
 
 export function untangle(rows: Block[][]): void {
   const cards = rows.flat().filter(({ kind }) => kind === "card");
@@ -21,12 +22,12 @@ export function untangle(rows: Block[][]): void {
     };
     for (const row of isDown ? rows : rows.toReversed()) pack(row, sortedBy(row, wish));
     for (const row of rows) swapNeighbours(row);
-    const count = total(rows.map(crossingsBelow));
+    const count = sum(rows.map(crossingsBelow));
     if (count < fewest) [best, fewest] = [rows.map((row) => [...row]), count];
   }
   for (const [i, row] of rows.entries()) {
     // Blocks without links go to the side that the others need less.
-    const side = total(row.flatMap(({ ins }) => ins.map(startOf))) > 0 ? -1 : 1;
+    const side = sum(row.flatMap(({ ins }) => ins.map(startOf))) > 0 ? -1 : 1;
     pack(
       row,
       sortedBy(best[i], ({ ins, outs }) => (ins.length || outs.length ? 0 : side)),
@@ -50,11 +51,11 @@ function pack(row: Block[], order: Block[]): void {
 
 /** Count the pairs in which the link of the left block leads further right than that of the right block. */
 function crossings(left: Link[], right: Link[], far: (link: Link) => number): number {
-  return total(left.map((one) => right.filter((other) => far(one) > far(other)).length));
+  return sum(left.map((one) => right.filter((other) => far(one) > far(other)).length));
 }
 
 function crossingsBelow(row: Block[]): number {
-  return total(row.flatMap((left, i) => row.slice(i + 1).map((right) => crossings(left.outs, right.outs, endOf))));
+  return sum(row.flatMap((left, i) => row.slice(i + 1).map((right) => crossings(left.outs, right.outs, endOf))));
 }
 
 function swapNeighbours(row: Block[]): void {
@@ -70,7 +71,7 @@ function spreadPins(width: number, links: Link[], end: "out" | "into", far: (lin
   const pins = sortedBy(new Set(links.map((link) => link[end])), (pin) =>
     mean(links.filter((link) => link[end] === pin).map(far)),
   );
-  const needed = total(pins.map(({ left, right }) => left + right));
+  const needed = sum(pins.map(({ left, right }) => left + right));
   const used = Math.min(needed, width);
   let x = 0;
   for (const pin of pins) {

@@ -1,7 +1,8 @@
 // Where cards, wires and the frames of parts lie. A part is laid out by itself, and is then one block among the others.
 
+import { sum } from "../../frames.js";
 import { align } from "./align.js";
-import { Block, type Box, connect, GAP, kept, type Pin, type Point, pin, type Size, total } from "./blocks.js";
+import { Block, type Box, connect, GAP, kept, type Pin, type Point, pin, type Size } from "./blocks.js";
 import { stack, TURN, UNLIMITED } from "./columns.js";
 import { untangle } from "./order.js";
 import { fillRows } from "./rows.js";
@@ -258,5 +259,5 @@ class Placer {
 }
 
 function roomOf(pins: Map<number, Pin>): number {
-  return total([...new Set(pins.values())].map(({ left, right }) => left + right));
+  return sum([...new Set(pins.values())].map(({ left, right }) => left + right));
 }

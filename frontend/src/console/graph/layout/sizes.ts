@@ -1,6 +1,7 @@
 // The sizes of cards and texts. Widths are estimated, so that a graph has the same layout with every font.
 
-import { clamp, total } from "./blocks.js";
+import { sum } from "../../frames.js";
+import { clamp } from "./blocks.js";
 
 export interface Style {
   /** The size of names, in pixels. */
@@ -37,7 +38,7 @@ export function textWidth(text: string, size: number, isBold = false): number {
   const widths = [...text].map(
     (letter) => LETTERS.find(([some]) => some.includes(letter))?.[1] ?? (letter > "\u2e7f" ? 112 : 70),
   );
-  return Math.ceil((total(widths) * size * (isBold ? 10 : 9)) / 1000);
+  return Math.ceil((sum(widths) * size * (isBold ? 10 : 9)) / 1000);
 }
 
 /** Leave out the middle of a long text, because similar names differ at either end. */
