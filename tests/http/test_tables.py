@@ -341,7 +341,8 @@ def test_a_table_and_a_chart_outlive_a_killed_process_and_go_on_with_the_next(
     until(lambda: answer_of(table)["page"] != first)
     page = looking(chart)
     process.kill()
-    until(lambda: run.status().stale_seconds)
+    # The kill can cut a request that is under way. Only the next request finds that the process is gone.
+    until(lambda: "no process listens there" in "".join(run.status().reasons))
     for said in (answer_of(table), looking(chart, page=page).said[-1]):
         assert "no process listens there. This goes on by itself" in said["problem"]
     assert answer_of(table)["page"]["total"] == len(page.marks) == 3
