@@ -35,6 +35,17 @@ export function button(label: string, name: string, onclick: () => void, kind = 
   return h("button", { type: "button", class: `sw-button ${kind}`, "data-do": name, onclick }, label);
 }
 
+/** Return a paragraph that is hidden while its text is empty. */
+export function optionalLine(attributes: Attributes, textNow: () => string): Part {
+  const element = h("p", { ...attributes, hidden: true });
+  const update = () => {
+    const text = textNow();
+    setText(element, text);
+    setVisible(element, text !== "");
+  };
+  return { element, update };
+}
+
 function filled<E extends Element>(element: E, attributes: Attributes, children: Child[]): E {
   for (const [name, value] of Object.entries(attributes)) {
     if (typeof value === "function") element.addEventListener(name.slice(2), value as EventListener);

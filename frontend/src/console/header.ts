@@ -1,6 +1,6 @@
 // The first lines of the strip, which say whether the run is well, and the notice that says why there is no news.
 
-import { h, type Part, setAttribute, setText, setVisible } from "./dom.js";
+import { h, optionalLine, type Part, setAttribute, setText, setVisible } from "./dom.js";
 import { failureOf } from "./failure.js";
 import { capital, counted, duration } from "./format.js";
 import { nodesOfEdge } from "./layout.js";
@@ -170,13 +170,7 @@ function factsOf(store: Store) {
 }
 
 export function notice(store: Store): Part {
-  const element = h("p", { class: "sw-notice", role: "status", hidden: true });
-  const update = () => {
-    const reason = whyNoNews(store);
-    setText(element, reason);
-    setVisible(element, reason !== "");
-  };
-  return { element, update };
+  return optionalLine({ class: "sw-notice", role: "status" }, () => whyNoNews(store));
 }
 
 function whyNoNews(store: Store): string {

@@ -134,7 +134,7 @@ function lagText({ over, summary: { holder } }: Store, lag: number): Words {
   return over ? "complete" : "level with its input";
 }
 
-/** What is known about the rest of an input that has no total. The tile Throughput says how much was read. */
+/** Describe the rest of an input that has no total. The tile Throughput says how much was read. */
 function restOf(store: Store, backlogs: number[]): [figure: string, unit: string, note: string] | null {
   const seconds = Math.max(0, ...Object.values(store.summary.behind ?? {}));
   const items = sum(backlogs);

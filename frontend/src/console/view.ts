@@ -1,5 +1,6 @@
 // A view is a console or a single widget in the page. It is drawn, and asks for frames, only while it can be seen.
 
+import { watchVisibility } from "../shared/visibility.js";
 import { keepKeys, type Part } from "./dom.js";
 import type { Link } from "./link.js";
 import { Selection } from "./selection.js";
@@ -30,7 +31,6 @@ export function showView(link: Link, el: HTMLElement, page: MakePage, { selectio
   const { store } = link;
   const nodes = () => (selection.node ? [selection.node] : []);
   const view = { nodes: nodes() };
-  let onScreen = false;
   let seen = false;
   let asked = false;
   let drawnAt = 0;
@@ -62,19 +62,11 @@ export function showView(link: Link, el: HTMLElement, page: MakePage, { selectio
   });
   el.append(root);
 
-  const look = () => {
-    const now = onScreen && document.visibilityState === "visible";
-    if (now === seen) return;
-    seen = now;
+  const unwatch = watchVisibility(root, (isVisible) => {
+    seen = isVisible;
     link.setVisible(view, seen);
     ask();
-  };
-  const observer = new IntersectionObserver((entries) => {
-    onScreen = entries[entries.length - 1].isIntersecting;
-    look();
   });
-  observer.observe(root);
-  document.addEventListener("visibilitychange", look);
   store.listeners.add(ask);
   // Without frames the uptime must still advance, and silence must be noticed.
   const clock = setInterval(() => performance.now() - drawnAt > 500 && ask(), 1000);
@@ -82,8 +74,7 @@ export function showView(link: Link, el: HTMLElement, page: MakePage, { selectio
   return () => {
     seen = false;
     clearInterval(clock);
-    observer.disconnect();
-    document.removeEventListener("visibilitychange", look);
+    unwatch();
     store.listeners.delete(ask);
     listeners.delete(chosen);
     for (const part of parts) part.close?.();

@@ -15,7 +15,7 @@ interface Place {
   signal: AbortSignal;
 }
 
-/** What anywidget offers for showing one widget inside another. */
+/** The interface of anywidget for showing one widget inside another. */
 interface Host {
   getWidget(reference: string): Promise<{ render(place: Place): Promise<void> }>;
 }

@@ -1,6 +1,7 @@
 // A table or a chart tells the kernel what it wants to see, for as long as it is on the screen.
 
 import { announce } from "../shared/comm.js";
+import { watchVisibility } from "../shared/visibility.js";
 
 const RENEW = 20_000;
 
@@ -24,10 +25,10 @@ export class Lease<Answer extends { view?: string; ended?: boolean; stale?: bool
   /** After the end of its run a view has all that it needs, and asks only if it wants something else. */
   ended = false;
   private readonly id = Math.random().toString(36).slice(2);
-  private onScreen = false;
+  private visible = false;
   private watching = false;
   private readonly listeners: [string, Listener<Answer>][];
-  private readonly observer: IntersectionObserver;
+  private readonly unwatch: () => void;
   private readonly renewal: ReturnType<typeof setInterval>;
   private readonly leave: () => void;
 
@@ -42,12 +43,10 @@ export class Lease<Answer extends { view?: string; ended?: boolean; stale?: bool
       ["comm_live_update", () => viewer.lost()],
     ];
     for (const [event, listener] of this.listeners) model.on(event, listener);
-    this.observer = new IntersectionObserver((entries) => {
-      this.onScreen = entries.at(-1)?.isIntersecting ?? false;
+    this.unwatch = watchVisibility(viewer.element, (isVisible) => {
+      this.visible = isVisible;
       this.report();
     });
-    this.observer.observe(viewer.element);
-    document.addEventListener("visibilitychange", this.report);
     this.renewal = setInterval(this.report, RENEW);
     this.leave = announce(model);
   }
@@ -60,10 +59,9 @@ export class Lease<Answer extends { view?: string; ended?: boolean; stale?: bool
 
   close(): void {
     clearInterval(this.renewal);
-    this.observer.disconnect();
-    document.removeEventListener("visibilitychange", this.report);
+    this.unwatch();
     for (const [event, listener] of this.listeners) this.model.off(event, listener);
-    this.onScreen = false;
+    this.visible = false;
     this.report();
     this.leave();
   }
@@ -74,7 +72,7 @@ export class Lease<Answer extends { view?: string; ended?: boolean; stale?: bool
   }
 
   private readonly report = (): void => {
-    const visible = this.onScreen && !document.hidden;
+    const { visible } = this;
     if (!this.ended && (visible || this.watching)) {
       try {
         this.model.send({ do: "see", view: this.id, query: visible ? this.viewer.query() : null });

@@ -2,6 +2,7 @@
 
 import "./drawer.css";
 import { MOST_LINES, rateChart } from "../../shared/chart.js";
+import { watchVisibility } from "../../shared/visibility.js";
 import { button, h, type Part, setText, setVisible } from "../dom.js";
 import { editOf, findingsAt } from "../findings.js";
 import { count, counted } from "../format.js";
@@ -34,7 +35,7 @@ const OF_EARLIER_RUN = "Refused and Flow show the earlier run. The other tabs sh
 export function drawerPanel(link: Link, store: Store, selection: Selection): Required<Part> {
   const subscription = new Subscription(link);
   let shown = "";
-  let onScreen = false;
+  let seen = false;
   let sheet: Part | null = null;
   let opened: Selection["current"] = null;
   let opener: HTMLElement | null = null;
@@ -62,8 +63,7 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
     onkeydown,
   });
   const place = new Place(element);
-  const subscribe = () =>
-    onScreen && !document.hidden ? subscription.want(wanted[0], wanted[1]) : subscription.want();
+  const subscribe = () => (seen ? subscription.want(wanted[0], wanted[1]) : subscription.want());
   const update = () => {
     const { current } = selection;
     const chosen = current ? `${current.kind} ${current.name} ${store.live.started} ${store.earlierRun?.at}` : "";
@@ -93,16 +93,13 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
     sheet?.update();
     subscribe();
   };
-  const observer = new IntersectionObserver((entries) => {
-    onScreen = entries[entries.length - 1].isIntersecting;
+  const unwatch = watchVisibility(element, (isVisible) => {
+    seen = isVisible;
     subscribe();
   });
-  observer.observe(element);
-  document.addEventListener("visibilitychange", subscribe);
   const close = () => {
-    observer.disconnect();
+    unwatch();
     place.close();
-    document.removeEventListener("visibilitychange", subscribe);
     sheet?.close?.();
     subscription.close();
   };

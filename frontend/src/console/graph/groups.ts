@@ -1,4 +1,4 @@
-// What can be folded into one card: the user's parts, parallel branches, and the plain chains of a large graph.
+// These groups can be folded into one card: the user's parts, parallel branches, and the plain chains of a large graph.
 // Two groups are apart, or one is inside the other.
 
 import { nodeOf, portOf } from "../layout.js";

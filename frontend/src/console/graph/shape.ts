@@ -1,4 +1,4 @@
-// What is drawn: a card for each node or folded group, and the wires between the cards.
+// A drawing has a card for each node or folded group, and the wires between the cards.
 
 import { portOf } from "../layout.js";
 import { endsOf, type Group, type Outline } from "./groups.js";

@@ -18,7 +18,7 @@ const ARROW_WIDTH = 11; // in a tag
 const near = ({ x, y }: Point) => ({ x: x - 12, y: y - 12, width: 24, height: 24 });
 const total = (edges: number[], of: (edge: number) => number | undefined) => sum(edges.map((edge) => of(edge) ?? 0));
 
-/** What differs between a line and a tag. */
+/** A line and a tag differ only in these. */
 type Body = Pick<Figure, "box" | "bounds" | "update">;
 
 export function wireFigure(setting: Setting, index: number): Figure {

@@ -2,7 +2,7 @@
 
 import "./singles.css";
 import { buttons } from "../buttons.js";
-import { button, h, type Part, setText, setVisible } from "../dom.js";
+import { button, h, optionalLine, type Part, setVisible } from "../dom.js";
 import { drawerPanel } from "../drawer/drawer.js";
 import { failurePanel } from "../failure.js";
 import { graphPanel } from "../graph.js";
@@ -110,13 +110,7 @@ function controls(store: Store, selection: Selection, link: Link): Part[] {
 
 /** A line that says when a widget does not show a working run as it is now. In the console, the header does that. */
 function caveat(store: Store): Part {
-  const element = h("p", { class: "sw-single-caveat", hidden: true });
-  const update = () => {
-    const text = caveatText(store);
-    setText(element, text);
-    setVisible(element, text !== "");
-  };
-  return { element, update };
+  return optionalLine({ class: "sw-single-caveat" }, () => caveatText(store));
 }
 
 function caveatText(store: Store): string {

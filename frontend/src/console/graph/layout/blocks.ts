@@ -1,4 +1,4 @@
-// What a layered drawing is made of. The work is done from top to bottom, in whole pixels.
+// The pieces of a layered drawing. The work is done from top to bottom, in whole pixels.
 // Each file of this folder has a twin in graph/drawing/layout/, which draws without a browser. A test compares them.
 
 import { sum } from "../../frames.js";
