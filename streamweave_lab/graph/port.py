@@ -134,7 +134,7 @@ class ClosedPath:
     _start: Any = None
     """The node, port or part before its first `>>`."""
     _end: Any = None
-    """What stands after its last `>>`."""
+    """The node, port or part after its last `>>`."""
     _last: tuple[Edge, ...] = ()
     """The edges that its last `>>` has drawn."""
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Literal, get_args
 
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError
+from streamweave_lab.showing import did_you_mean
 
 Policy = Literal["skip", "restart", "restart_group", "stop", "escalate"]
 
@@ -96,7 +97,10 @@ def as_supervisions(
     """Return the Supervision of each node that has one. Raises: GraphError if the owner has no such node."""
     if not hasattr(given, "items"):
         raise GraphError(f'{kind} {owner!r}: supervise= needs a policy for each node, such as {{"parse": "skip"}}')
-    known = set(nodes)
+    known = dict.fromkeys(nodes)
     if unknown := [name for name in given if name not in known]:
-        raise GraphError(f"{kind} {owner!r}: supervise= names {', '.join(unknown)}, but the {kind} has no such node")
+        hint = did_you_mean(unknown[0], known, f"its nodes are {', '.join(known)}")
+        raise GraphError(
+            f"{kind} {owner!r}: supervise= names {', '.join(unknown)}, but the {kind} has no such node; {hint}"
+        )
     return {name: each if isinstance(each, Supervision) else Supervision(policy=each) for name, each in given.items()}

@@ -1,4 +1,4 @@
-"""What a notebook's cell shows for a graph or a part."""
+"""Show a graph or a part in a notebook's cell."""
 
 from __future__ import annotations
 
@@ -12,11 +12,12 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.parts.part import Part
 
 
-def mimebundle_of(drawn: Graph | Part, within: tuple[str, ...] = ()) -> dict[str, str]:
+def mimebundle_of(drawn: Graph | Part) -> dict[str, str]:
     """Return what Jupyter shows. The HTML has an image, because untrusted notebooks lose their inline SVG."""
+    document = drawn.svg()
     return {
         "text/plain": str(drawn),
-        "text/html": svg.draw_html_image(shape_of(drawn, within)),
-        "image/svg+xml": drawn.svg(),
+        "text/html": svg.as_html_image(document, shape_of(drawn)),
+        "image/svg+xml": document,
         "text/vnd.mermaid": drawn.mermaid(),
     }

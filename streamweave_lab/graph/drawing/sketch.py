@@ -1,4 +1,4 @@
-"""What is drawn of a graph: a card for each node, a frame for each part, and a wire or a tag for each edge.
+"""A graph's sketch has a card for each node, a frame for each part, and a wire or a tag for each edge.
 
 The console does the same in `graph/shape.ts` and `graph/groups.ts`, where it can also fold.
 """

@@ -98,7 +98,12 @@ def draw_svg(shape: GraphShape, look: GraphLook | None = None) -> str:
 
 def draw_html_image(shape: GraphShape, look: GraphLook | None = None) -> str:
     """Return a drawing as an HTML image with a description, for pages that do not allow SVG itself."""
-    data = base64.b64encode(draw_svg(shape, look).encode()).decode()
+    return as_html_image(draw_svg(shape, look), shape)
+
+
+def as_html_image(document: str, shape: GraphShape) -> str:
+    """Return the SVG document of `shape` as an HTML image."""
+    data = base64.b64encode(document.encode()).decode()
     text = _escape(describe(shape))
     return f'<img alt="{text}" style="max-width:100%;height:auto" src="data:image/svg+xml;base64,{data}">'
 

@@ -180,7 +180,7 @@ class Part(Inlet[I_contra], Outlet[O_co]):
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, str]:
         from streamweave_lab.graph.drawing.notebook import mimebundle_of
 
-        return mimebundle_of(self, (self.name,))
+        return mimebundle_of(self)
 
     def svg(self) -> str:
         """Return a drawing of the part in its frame, as `Graph.svg` does."""

@@ -18,7 +18,7 @@ _RATE_SECONDS = 5.0
 
 
 class Reading(NamedTuple):
-    """What the traits of single widgets are set from."""
+    """The figures of one moment, from which single widgets set their traits."""
 
     status: Status
     """It may lack its nodes and edges."""

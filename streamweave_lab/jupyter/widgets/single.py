@@ -1,4 +1,4 @@
-"""SingleWidget: what all single widgets share. The browser's side is single/main.ts.
+"""The base class of the single widgets. The browser's side is single/main.ts.
 
 The page learns only which console to ask, and for which of its parts. The traits that users observe stay in the kernel,
 so they cost no messages.
@@ -30,8 +30,8 @@ class SingleWidget(BaseWidget):
     The traits are read-only. They follow the run about once a second, also while no page shows the widget. Observers
     are called on the kernel's event loop, so they must not block. An error in one becomes a warning.
 
-    A widget goes on with a run that resumes from the state of its run, unless its output was cleared. That of an
-    attached run goes on with the next process at the same address. `close()` ends the widget, but not the run.
+    When the run is resumed, the widget switches to the new run, unless its output was cleared. When an attached process
+    is restarted at the same address, the widget switches to that. `close()` ends the widget, but not the run.
 
     Raises: TypeError if `run` is not a run but, for example, a graph.
     """

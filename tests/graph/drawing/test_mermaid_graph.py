@@ -146,6 +146,12 @@ def test_a_name_that_stands_for_nothing_is_told_with_its_line_and_the_nearest(ol
     assert refused(FLOW.replace(old, new)) == message
 
 
+def test_a_graph_in_place_of_the_registry_is_pointed_to_its_nodes():
+    graph = Graph.from_mermaid(FLOW, REGISTRY)
+    assert "graph.nodes" in refused(graph.mermaid(), graph)
+    assert Graph.from_mermaid(graph.mermaid(), graph.nodes).nodes == graph.nodes
+
+
 def test_what_the_registry_makes_must_be_a_node_of_that_name():
     assert refused(FLOW, REGISTRY | {"kept": str}) == wording("Mermaid: the registry has no node")
     assert refused(FLOW, REGISTRY | {"kept": Collect("keep")}) == wording("Mermaid: the registry has another name")

@@ -104,7 +104,7 @@ MISTAKES = {
     "the name of a port is a string": lambda: sw.Part("p", A, inputs={A: "x"}),
     "inputs['x'] is a.out; give a step": lambda: sw.Part("p", A, inputs={"x": A.out}),
     "outputs['x'] is b.out, which is outside": lambda: sw.Part("p", A, outputs={"x": B}),
-    "names b, but the part has no such node": lambda: sw.Part("p", A, supervise={"b": "skip"}),
+    "names b, but the part has no such node; its nodes are a": lambda: sw.Part("p", A, supervise={"b": "skip"}),
     "nothing leads to a.in": lambda: sw.Graph("g", sw.Part("p", A)),
     "begins at the output a.error; draw to a": lambda: lines() >> (A.error >> B),
     "begins at Zip('z'); say which of its inputs": lambda: lines() >> (sw.Zip("z") >> B),

@@ -27,6 +27,11 @@ def paths_of(flowchart: Flowchart, registry: Registry) -> list[ClosedPath | Node
 
     Raises: GraphError, with the number of the line, for a node that is not in the registry, or a port that it lacks.
     """
+    if not hasattr(registry, "get"):
+        raise GraphError(
+            f"the registry must map names to nodes, but it is a {type(registry).__name__}; "
+            'give a dict such as {"parse": parse}, or graph.nodes'
+        )
     nodes = {
         node.name: _make_node(node.name, node.kind, registry, flowchart.lines[node.name])
         for node in flowchart.shape.nodes
