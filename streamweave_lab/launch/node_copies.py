@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
 from copy import deepcopy
 from functools import WRAPPER_ASSIGNMENTS, lru_cache
 from io import BytesIO
+from itertools import count
 from pickle import HIGHEST_PROTOCOL, Pickler, Unpickler
 from types import (
     AsyncGeneratorType,
@@ -34,7 +35,7 @@ from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, role_of
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.values.imprints import is_handle
+from streamweave_lab.operators.values.imprints import is_handle, recipe_of
 from streamweave_lab.operators.values.value_shapes import SCALARS
 from streamweave_lab.state.committing import Committing
 
@@ -126,7 +127,7 @@ class _Copier(Pickler):
         return id(value)
 
     def reducer_override(self, value: Any) -> Any:
-        """Return how to rebuild nodes, and the kinds of code that can hold state."""
+        """Return how to rebuild nodes, counters, and the kinds of code that can hold state."""
         if isinstance(value, Node):
             return with_first_values(value).__reduce_ex__(HIGHEST_PROTOCOL)
         if isinstance(value, MethodType):
@@ -143,7 +144,7 @@ class _Copier(Pickler):
                 unset = [value]
                 self._ready[id(unset)] = unset
                 return list.pop, (unset,)
-        return NotImplemented
+        return recipe_of(value) if type(value) is count else NotImplemented
 
 
 class _Loader(Unpickler):

@@ -8,11 +8,12 @@ has that same object.
 from __future__ import annotations
 
 import pickle
+from ast import literal_eval
 from collections.abc import Callable, Container
 from contextlib import suppress
 from functools import lru_cache
 from io import BytesIO, StringIO
-from itertools import islice
+from itertools import count, islice
 from sys import getsizeof
 from typing import Any
 from zlib import crc32
@@ -45,6 +46,14 @@ def is_handle(kind: Any) -> bool:
         return True
     # The `close` of a user's own class may mean anything. If it has a connection, that is a handle inside it.
     return origin_of(kind.__module__) != "user" and any(hasattr(kind, name) for name in _HANDLE_METHODS)
+
+
+def recipe_of(value: Any) -> Any:
+    """Return how pickle can rebuild a value, as `__reduce_ex__` does."""
+    if type(value) is count:  # Python 3.14 no longer pickles it, and only its `repr` tells where it stands
+        with suppress(ValueError, SyntaxError):  # its numbers are not literals
+            return count, literal_eval(repr(value).removeprefix("count(").removesuffix(")") + ",")
+    return value.__reduce_ex__(5)
 
 
 class Imprint:
@@ -154,7 +163,7 @@ class _Pickler(pickle.Pickler):
             return NotImplemented
         self.imprint.work += _WORK_PER_OBJECT
         with suppress(Exception):  # what cannot be pickled is a handle too, and so is what is pickled by its name
-            if not self.imprint._is_opaque(value.__class__) and not isinstance(recipe := value.__reduce_ex__(5), str):
+            if not self.imprint._is_opaque(value.__class__) and not isinstance(recipe := recipe_of(value), str):
                 return recipe
         self.imprint.handles[id(value)] = value
         return _handle, (id(value),)

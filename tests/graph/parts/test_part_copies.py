@@ -1,6 +1,7 @@
 """A copy of a part works as its original does, with names and state of its own."""
 
 import asyncio
+import itertools
 import random
 import re
 import threading
@@ -125,6 +126,22 @@ def test_a_copy_after_a_run_begins_empty_and_has_what_was_set_later():
     first = results(part)
     eu = part.copy("eu")
     assert results(eu) == results(eu) == first == [{"out": [*range(2, 26, 2)]}]
+
+
+@pytest.mark.parametrize("arguments", [(), (-3, 2), (1, 0.5), (2**70,)])
+def test_a_counter_of_itertools_begins_anew_in_a_second_run_and_in_a_copy(arguments):
+    class Numbered(sw.Step):
+        def __init__(self):
+            super().__init__("numbered")
+            self.numbers = itertools.count(*arguments)
+
+        def on_item(self, _item):
+            self.emit(self.out, next(self.numbers))
+
+    part = sw.Part("p", Numbered())
+    expected = {"out": [*itertools.islice(itertools.count(*arguments), len(ROWS))]}
+    assert results(part) == results(part) == [expected]
+    assert results(part, part.copy("eu")) == [expected, expected]
 
 
 def test_a_copy_has_the_inner_parts_capacities_and_policies():
