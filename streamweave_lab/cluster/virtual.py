@@ -31,6 +31,7 @@ from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.engine.core.interfaces import Timer
 from streamweave_lab.engine.core.snapshots.first_values import renew_for_shards
 from streamweave_lab.engine.event_loop import Scheduler, scheduler_of
+from streamweave_lab.engine.events.trends import warn_of_no_matches
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
@@ -48,7 +49,7 @@ from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import how_ended
 from streamweave_lab.status.losses import order_topic
 from streamweave_lab.status.shards.combined import combine
-from streamweave_lab.status.signals.yields import NO_MATCHES, tallies_in, warnings_at_the_end
+from streamweave_lab.status.signals.yields import tallies_in
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.tracing.trace import Trace
@@ -139,8 +140,7 @@ def run_shards_to_end(graph: Graph, config: Config | None, shards: int) -> Shard
         raise_failure(run)
     status = ended.status()
     if how_ended(status) == "finished":  # a shard cannot tell whether a join has matched on another one
-        for node, sentence in warnings_at_the_end(graph, tallies_in(status), status.events):
-            ended._first.execution.events.add(NO_MATCHES, sentence, level="warning", node=node)
+        warn_of_no_matches(graph, ended._first.execution.events, tallies_in(status), status.events)
     return ended
 
 

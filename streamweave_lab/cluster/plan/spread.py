@@ -31,7 +31,7 @@ from streamweave_lab.engine.queue import Queue
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.drawing.shape import GraphShape, shape_of
-from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, draw_html_image, draw_svg
+from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, as_html_image, draw_svg
 from streamweave_lab.graph.facts import facts_of, has_own_code
 from streamweave_lab.graph.fields.picking import is_same_pick
 from streamweave_lab.graph.graph import Graph
@@ -166,11 +166,9 @@ class SpreadPlan:
         return "\n".join(lines)
 
     def _repr_mimebundle_(self, **_: Any) -> dict[str, str]:
-        return {
-            "text/plain": repr(self),
-            "text/html": draw_html_image(*self._drawing()),
-            "image/svg+xml": self.svg(),
-        }
+        shape, look = self._drawing()
+        document = draw_svg(shape, look)
+        return {"text/plain": repr(self), "text/html": as_html_image(document, shape), "image/svg+xml": document}
 
     def svg(self) -> str:
         """Return a drawing of the graph that shows where each node runs, and which edges lead to other shards."""

@@ -79,7 +79,12 @@ class TrendWatch:
             )
 
 
-def warn_of_no_matches(graph: Graph, events: Events, tallies: Iterable[Tally]) -> list[EventStatus]:
-    """Add and return a warning for each join or Lookup that has matched nothing in the whole run."""
-    warnings = warnings_at_the_end(graph, tallies, events.newest)
+def warn_of_no_matches(
+    graph: Graph, events: Events, tallies: Iterable[Tally], earlier: Iterable[EventStatus] | None = None
+) -> list[EventStatus]:
+    """Add and return a warning for each join or Lookup that has matched nothing in the whole run.
+
+    An `earlier` event that has said why suppresses the warning. By default these are the newest of `events`.
+    """
+    warnings = warnings_at_the_end(graph, tallies, events.newest if earlier is None else earlier)
     return [events.add(NO_MATCHES, sentence, level="warning", node=node) for node, sentence in warnings]

@@ -102,7 +102,10 @@ def _longest_ways(order: Iterable[Block], before: Callable[[Block], Iterable[Blo
 
 
 def _first_rows(order: list[Block], below: Mapping[Block, int]) -> dict[Block, int]:
-    """Let a source begin just in time to meet the others. A branch that only tags feed ends in the last row."""
+    """Return the first row that each block may take.
+
+    A source moves down towards the node where it joins another. A shared branch for errors moves to the bottom.
+    """
     above = _longest_ways(order, lambda block: (link.source for link in block.ins))
     last = max(above.values())
     only_source: dict[Block, Block | None] = {}

@@ -92,7 +92,7 @@ function longestWays(order: Block[], before: (block: Block) => Block[]): (block:
   return length;
 }
 
-/** A source begins just in time to meet the others. A branch that only tags feed ends in the last row. */
+/** A source moves down towards the node where it joins another. A shared branch for errors moves to the bottom. */
 function firstRows(order: Block[], below: (block: Block) => number): (block: Block) => number {
   const above = longestWays(order, (block) => block.ins.map(({ from }) => from));
   const last = Math.max(...order.map(above));
