@@ -168,7 +168,7 @@ export function inputTile(store: Store): Part {
         ? `${(share * 100).toFixed(1)}\u202f%`
         : percent(Math.floor(share * 100 + 1e-9) / 100),
       left,
-      `${count(done)} of ${estimated ? "about " : ""}${count(total)}`,
+      `${estimated ? "about " : ""}${count(total)} in all`,
     );
   };
   return { element, update };

@@ -137,6 +137,14 @@ def test_after_a_pause_the_time_left_is_right_though_the_clock_was_set_back(page
     )
 
 
+def test_the_input_states_its_size_and_leaves_the_count_of_read_items_to_the_throughput(page: BarePage) -> None:
+    status = seen(5.0, 250)
+    source = status.nodes[0].model_copy(update={"total": 1000})
+    page.open(status.model_copy(update={"nodes": (source, status.nodes[1])}))
+    assert "250 items in" in page.text("[data-tile=Throughput]")
+    assert page.text("[data-tile=Input] .sw-note") == "1,000 in all"
+
+
 def test_a_process_that_is_started_again_is_shown_from_its_start(page: BarePage) -> None:
     page.open(seen(5000.0, 9000))
     page.show(seen(1.0, 10, started_at=START + 6000, taken_at=START + 6001))
