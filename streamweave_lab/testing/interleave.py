@@ -20,6 +20,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.event_loop import HURRIED, RUNNING, HostedRun, Scheduler, install_scheduler
 from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.starting.calling_thread import running_loop_set_aside
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.find_store import StoreOrPlace
@@ -172,5 +173,5 @@ def run_interleaved(
         await script_task
         return run
 
-    with asyncio.Runner(loop_factory=lambda: VirtualLoop(TickingClock())) as runner:
+    with running_loop_set_aside(), asyncio.Runner(loop_factory=lambda: VirtualLoop(TickingClock())) as runner:
         return runner.run(main())

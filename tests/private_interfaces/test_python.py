@@ -22,7 +22,7 @@ import pytest
 
 from streamweave_lab.cluster.plan import keys
 from streamweave_lab.engine.profiling.waits import _awaited_by
-from streamweave_lab.engine.starting.calling_thread import _running_loop_set_aside
+from streamweave_lab.engine.starting.calling_thread import running_loop_set_aside
 from streamweave_lab.graph.checks.user_functions import kind_of
 from streamweave_lab.tracebacks import script_end
 
@@ -55,7 +55,7 @@ def test_a_loop_lists_its_transports():
 def test_a_running_loop_and_its_task_can_be_set_aside():
     async def main():
         before = asyncio.get_running_loop(), asyncio.current_task()
-        with _running_loop_set_aside():
+        with running_loop_set_aside():
             assert asyncio._get_running_loop() is None
             assert asyncio.run(asyncio.sleep(0, "inner")) == "inner"
         assert (asyncio._get_running_loop(), asyncio.current_task()) == before

@@ -110,3 +110,12 @@ def test_a_sketch_computes_the_results_of_its_graph() -> None:
     assert sketch.found(run) == expected
     assert sketch.positions(run) == {"source": 3}
     assert sketch.expected({"source": 1})["late"] == Counter()
+
+
+def test_a_graph_can_be_interleaved_while_a_loop_runs_as_in_a_notebook() -> None:
+    async def cell() -> list[int]:
+        run = run_interleaved(two_ways(), Random(1), witness=Witness)
+        await asyncio.sleep(0)  # the notebook's own loop still works
+        return sorted(run["all"].items)
+
+    assert asyncio.run(cell()) == sorted([*range(20), *range(0, -20, -1)])

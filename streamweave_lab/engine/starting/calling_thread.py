@@ -42,7 +42,7 @@ def run_here(
     tasks have cleaned up, or have had their time for it. If one of `nodes` has a timeout, this does not wait for calls
     that have outlived it.
     """
-    with interruptible(), _running_loop_set_aside():
+    with interruptible(), running_loop_set_aside():
         runner = asyncio.Runner(loop_factory=VirtualLoop if is_virtual else _real_loop)
         loop = runner.get_loop()
         if isinstance(loop, VirtualLoop):
@@ -121,7 +121,7 @@ def _raise(error: BaseException) -> None:
 
 
 @contextmanager
-def _running_loop_set_aside() -> Iterator[None]:
+def running_loop_set_aside() -> Iterator[None]:
     """Hide this thread's running loop and task from asyncio, with the functions that it exports for other loops."""
     loop, task = asyncio._get_running_loop(), clean_ups.current_task()
     if task is not None:

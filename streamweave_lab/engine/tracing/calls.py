@@ -13,7 +13,7 @@ from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_by
-from streamweave_lab.engine.starting.calling_thread import _real_loop, _running_loop_set_aside
+from streamweave_lab.engine.starting.calling_thread import _real_loop, running_loop_set_aside
 from streamweave_lab.engine.timers import sleep_until
 from streamweave_lab.errors import CallTimeoutError, user_failure
 from streamweave_lab.operators.calls.pace import Pace
@@ -37,7 +37,7 @@ class BlockingCalls:
         for number in count(1):
             original = Original(item) if node._attempts > 1 else None
             try:
-                with _running_loop_set_aside():
+                with running_loop_set_aside():
                     node.emit(node.out, self._runner.run(self._attempt(item)))
                 return
             except user_failure() as error:
@@ -59,6 +59,6 @@ class BlockingCalls:
 
     def _close(self, closed: Callable[[], None]) -> None:
         self._caller.close()
-        with _running_loop_set_aside():
+        with running_loop_set_aside():
             self._runner.close()
         closed()
