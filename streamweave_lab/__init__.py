@@ -325,7 +325,17 @@ def attach(url: str, token: str | None = None, **how: Any) -> RemoteRun:
 
 
 def console(run: BasicRun) -> Any:
-    """Return the live console of a run, which shows itself in a notebook cell. Needs the extra `console`."""
+    """Return the live console of a run, which shows itself in a notebook cell. Needs the extra `console`.
+
+    The console is a widget, so it fits into any ipywidgets layout. It has these limits:
+
+    - The Items tab receives at most 25 items four times a second. It shows and searches the first 1,000 characters of
+      an item and the first 20 elements of a collection. A search takes at most a quarter of the run's time, and samples
+      a stream that is too fast for that. A run serves 16 such tabs at once.
+    - The Arguments tab shows an argument if the node keeps it as `self.name` or `self._name`. The arguments of an
+      attached run cannot be fetched after the run has ended.
+    - The history holds at most 4 MB, so it skips some moments if the graph has more than about 30 nodes.
+    """
     from streamweave_lab.jupyter.display import console
 
     return console(cast("Run", run))  # it does without the members that a user's own Run lacks

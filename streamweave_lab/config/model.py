@@ -79,6 +79,26 @@ class Config(BaseModel):
 
     In events, errors and logs, a secret is masked if it has at least 4 characters, also where it is quoted, escaped for
     a URL or HTML, or in base64.
+
+    A function node names its class with `config=`. Your own node names it in an annotation, as in
+    `configure(self, config: FlightsConfig)`. `graph.start("flights.toml")` and `streamweave-lab run` find the class
+    there. In an expression, `sw.setting("speed")` refers to a live field. A graph that uses only `sw.setting` needs no
+    class of yours: `graph.config_class(speed=60)` creates its configuration.
+
+    A section of type `LogSettings` configures the log, unless `--log` or STREAMWEAVE_LOG overrides it. The log omits
+    items, and also the text of errors, which may quote items. Set `STREAMWEAVE_LOG=info,items` to include both.
+
+    When you change the shape of the class, increase its `schema_version`, and add a function that migrates older files.
+    From then on, every file must state its `schema_version`. The function does not receive the `tune` tables.
+
+        def pace_became_speed(old: dict) -> dict:
+            rest = {name: value for name, value in old.items() if name != "pace"}
+            return {**rest, "speed": 60 / old["pace"]}
+
+        class Paced(sw.Config):
+            schema_version: ClassVar[int] = 2
+            migrations: ClassVar[dict] = {1: pace_became_speed}
+            speed: float = 1.0
     """
 
     model_config = ConfigDict(
@@ -140,6 +160,11 @@ class Config(BaseModel):
 
         A table such as `[tune.tax]` sets arguments of that node, as `run.tune` does. So does a variable such as
         STREAMWEAVE_TUNE__TAX__CONCURRENCY. If the class has a field `tune`, the tables are called `tune_`.
+        In a variable, write `_` for a dash in the node's name, and `__` for a dot.
+
+        The commands always read the environment. In Python, `start()` reads it only if it is given a file, or if the
+        graph has a `sw.setting`. Calling a Config class directly does not read it, but `load` does.
+        `provenance()` says where each value came from.
 
         Raises: ConfigError naming everything that is wrong.
         """

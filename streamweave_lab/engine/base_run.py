@@ -275,6 +275,11 @@ class BaseRun(AnyRun, Run):
         item is processed under exactly one version. A configuration that cannot be applied is refused as a whole, and
         the old one stays. On workers each shard has a barrier of its own; if one refuses the change, all roll back.
 
+        The change waits behind the items that are already in the graph. It overrides the file, even after a reload.
+
+        An invalid value, or a change of a field without `sw.live`, gives the event `config.rejected`, and exit code 78
+        on the command line. A run that is paused or ending refuses the change with `config.not_applied`.
+
         `verify` is as in `reload`. If the configuration has a field of that name, the keyword sets the field; then pass
         the time by position, as in `configure({"speed": 60}, 5.0)`. What `tune` has changed stays, also under a whole
         new configuration.
@@ -295,13 +300,24 @@ class BaseRun(AnyRun, Run):
     ) -> Reloaded:
         """Change arguments of a node while it runs: `tune("tax", concurrency=16)`, `tune("rows", lag="70s")`.
 
-        - `concurrency` and `timeout` of a node that awaits. A lower concurrency cancels no call.
-        - `rate` and `batch` of a Call.
+        - `concurrency` of a node that awaits, such as a Call. A lower value cancels no call, and first lets the queues
+          shrink for up to 1.6 s.
+        - `timeout` of such a node. It applies to the calls that begin after the change.
+        - `rate` of a Call, as calls per second or as text such as "300/min".
+        - `batch` of a Call, but only if the code sets one.
         - `lag` and `idle_after` of a source or a SetTime. A watermark never goes back, so after a greater lag it
           waits until the items have caught up.
-        - `speed` or `every` of a paced Replay, and `items` and `seconds` of a Throttle.
+        - `speed` or `every` of a paced Replay or a recorded sample. The source continues from its current position.
+        - `items` and `seconds` of a Throttle. Periods that have already begun get the new rate.
 
-        `status().tunable` lists them. To change several nodes at once, pass `{"a": {"lag": 5}, "b": {"lag": 9}}`.
+        Durations are seconds, or text such as "70s". None turns off `timeout`, `rate` or `idle_after`; in a file, write
+        "none". `advice()` and `streamweave-lab status` say which change would help.
+
+        All nodes switch at the same moment, even for items that are already waiting. Tuning can change results, such
+        as which items are late or time out.
+
+        `status().tunable` and `streamweave-lab tune` list the arguments with their values.
+        To change several nodes at once, pass `{"a": {"lag": 5}, "b": {"lag": 9}}`.
         The value "default" gives an argument back to the file, the environment or the code.
 
         This is a change of the configuration, also in a run that was started without one: it has a version in

@@ -62,6 +62,18 @@ class LocalRun(BaseRun):
 
     `run["name"]` is the node as it is in this run: a Collect has its `.items` there. `run.status()` describes the run
     in one document. Methods that act are coroutines, and return a frozen report.
+
+    After `%load_ext streamweave_lab`, a notebook also has `%weave status`, `%weave drain`, `%weave tune` and others.
+
+    A run changes three things in its process:
+
+    - It raises the garbage collector's first threshold to 20,000 new objects, unless the threshold is higher or the
+      collector is off. The old value returns whenever the runs and their readers have no work, and after
+      `run_to_end()` or a trace. A value that you set in the meantime stays.
+    - It lowers `sys.setswitchinterval` to at most 0.5 ms after `start()`, and to 0.02 ms while a profile samples
+      threads. The old value returns when the last run ends, even if you set another one in the meantime.
+    - Once an async node starts a task, the event loop gets a task factory that turns `sys.exit()` in a node's tasks
+      into an error. This factory stays. It creates other tasks as before, with your own factory if you had set one.
     """
 
     def __init__(self, execution: Execution, checkpoints: CheckpointWriter | None) -> None:

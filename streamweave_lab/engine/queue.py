@@ -53,6 +53,9 @@ class Queue(Source[T]):
 
     A Queue feeds one graph at a time, in this process; it does not run on workers.
 
+    In a web application, wrap `await put(...)` in `asyncio.timeout`: a paused run makes no room in the queue, and
+    uvicorn waits for open requests before it exits. If nodes block, start the run with `graph.start(host="thread")`.
+
     Raises: GraphError if `size` is not a whole number above 0, or if `lag` or `idle_after` is negative.
     """
 

@@ -54,6 +54,11 @@ class Failure(Generic[T]):
     """An item that a node refused.
 
     `node` is the name of the node, `error` the exception, and `time` the item's event time in seconds, if it has one.
+    If a window cannot compute its result, `item` is a `Pane` with the window's items or its fold's value at that time.
+
+    The table and the `to_pandas()` of a `Collect` show failures with their node, event time, error and `error_type`,
+    and a column for each field of the item. A field named `node`, `time`, `error`, `error_type` or `item` gets an
+    underscore, as in `time_`.
     """
 
     node: str

@@ -360,7 +360,7 @@ class Graph(OwnNames):
         same every time. Sleeps and paced sources take no time. While a function awaits a socket, a thread or a process,
         time passes at its real speed, so timeouts are true. It also does for the rate and the retries of a `Call`.
         With `deterministic=False` all time is real. `store`, `resume`, `allow_changed`, `at_end` and `record` are as
-        for `start`.
+        for `start`. Only a run in real time takes a checkpoint every 30 s, so give a long job `deterministic=False`.
 
         Functions are called in this thread, also in a notebook. So they can use its `sqlite3` connections, and see its
         context variables, `decimal` context and `numpy.errstate`. Async functions run on an event loop of their own,
@@ -407,17 +407,29 @@ class Graph(OwnNames):
 
         `trace.follow(item)` gives the way of an item, and `trace.why(result)` the items that made a result.
 
-        A trace writes to no sink and touches no run. It does call the functions of steps; if one fails, the trace ends
-        there and says so. Its time is virtual, and with one source its results are those of `run_to_end()` on the same
-        items. Several sources take turns by event time, which is one possible order.
+        A trace writes to no sink and affects no run. Its time is virtual. With one source, its results and late items
+        are those of `run_to_end()` on the same items. Several sources take turns by event time. A real run may use
+        another order, and the trace says so.
 
-        - `items` counts the items of all sources together, and is at most 10,000. A `Call` really calls its service,
-          so with the default number the trace takes no further item after 10 seconds of such calls.
-        - `inputs={"rows": [...]}` gives the items of a source, as a list or a table. They get its `time` and `lag`.
-        - `config` is as for `start`.
+        - `items` counts the items of all sources together, and is at most 10,000. If the input is longer, the picture
+          and the answers say which results were closed early by this cutoff.
+        - `inputs={"rows": frame[25_000:26_000]}` replaces the items of a source with a list or a table. Use it for
+          later items, and for a source that is live or can be read only once. The items get the source's `time` and
+          `lag`. The source's other items take no part, so include the whole window that you ask about.
+        - `config` is as for `start`. To use the current settings and tuning of a run, call `run.trace()`.
+
+        A trace really calls your functions:
+
+        - Their side effects happen. If they change their own state, the next run warns of that.
+        - Items are copied, except for very large items and instances of ordinary classes.
+        - If a function raises an error that would fail a run, the trace ends there and says so.
+        - A `Call` calls its service for one item at a time, at its `rate`, on the trace's own event loop. After 10
+          seconds of such calls the trace takes no more items, unless you pass another value for `items`.
+        - Other async steps are refused, because they may have side effects. Replace them with a `Map` for the trace.
 
         Raises: GraphError for other async steps, and for a source that is live or is read only once, unless `inputs`
-        has its items; ValueError for wrong arguments, or if the trace would have more than 300,000 steps;
+        has its items; ValueError for wrong arguments, or if the trace would have more than 300,000 items at ports or
+        3,000,000 links from results to items, as in a large join (pass a smaller `items`);
         RunFailedError or ConfigError if a node cannot be opened.
         """
         from streamweave_lab.launch.start import trace

@@ -97,7 +97,10 @@ class Node(DeclaredPorts):
     """The clock to use instead of the system's. In a deterministic run its time is virtual."""
 
     holds: int = 0
-    """How many items this node has received and keeps back at the moment, as an open window does."""
+    """How many items this node has received and keeps back at the moment, as an open window does.
+
+    If your node keeps items back, set this to their number, so that the run can count those that get lost.
+    """
 
     detected_format: dict[str, str] | None = None
     """How a source reads its input, for the Status: `{"delimiter": ";"}`. Replace the dict; do not change it."""
@@ -191,6 +194,9 @@ class Node(DeclaredPorts):
 
         If you send a list, dict or set that this node keeps in an attribute, a copy is sent: you may clear the original
         right after. Do not change other items after sending them: all branches downstream get the same object.
+
+        If your state has NumPy or pandas values, import these libraries before the run starts. The run then also copies
+        arrays that your code changes in place.
         """
         try:
             items, times = self._emitted.setdefault(port.name, ([], []))

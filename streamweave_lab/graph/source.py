@@ -37,18 +37,38 @@ class TimeOrigin(Node):
     It may also return a datetime or ISO text that has a time zone. If it fails for an item, the item leaves by the port
     `error`. In the place of the function you may name a field.
 
+    The time is read once, and then travels with the item. Rewriting the field does not change it, and the items that a
+    `FlatMap` unpacks have the time of their message or batch. Use `SetTime` to read the time again.
+
+    The run warns once if the named field would put a row into a different window than its event time does. The warning
+    names the steps in between. Sessions, timers and other nodes that use event time warn if the field and the event
+    time differ by a second.
+    This check looks at every row at first, then at about one row in 500, and at even fewer on Arrow columns.
+    It cannot notice a time under another name, or a time that a function reads.
+
     A source of your own may set `time = "at"` and `lag = "2min"` in its class. A `SplitSource` also takes `zone=`; any
     other must give its times a zone itself.
     """
 
     lag: Seconds = 0.0
-    """How many seconds the watermark stays behind the newest item, so that later items may be that much older."""
+    """How many seconds the watermark stays behind the newest item, so that later items may be that much older.
+
+    `await run.tune("rows", lag=120)` changes the lag of a running graph. A smaller lag closes windows at once. A larger
+    lag does not reopen closed windows. Until event time has advanced by the difference, items can still be late, and no
+    new results appear.
+    """
 
     idle_after: Seconds | None = None
-    """After how many seconds without an item this source stops holding back event time downstream; None: never."""
+    """After how many seconds without an item this source stops holding back event time downstream; None: never.
+
+    The items that end such a silence may be late. `run.advice()` suggests this option when it would help, and
+    `await run.tune("rows", idle_after=10)` sets it on a running graph.
+    """
 
     ahead: Any = None
     """How many seconds an event time may be in the future; None: any. A later item leaves by the port `error`.
+
+    The limit is measured from this machine's clock, even in `run_to_end()`. A refused item closes no window.
 
     In a source of your own, also set `checks_ahead`.
     """
@@ -70,6 +90,10 @@ class TimeOrigin(Node):
 
         All windows downstream then close without waiting for another item, and items that come for them afterwards are
         late. The watermark stays `lag` behind, and is updated about once a second or more often.
+
+        During the silence, event time is the time of the newest item plus the length of the silence. The results of all
+        windows and joins downstream therefore depend on when items arrive. A source that waits for a slow network is
+        silent too, so choose `after` longer than such waits, and longer than the time between two polls.
 
         A pause, backpressure, a restart of the source and downtime do not count as silence. After them, the source
         waits `after` seconds again. Nothing moves before the first item, so give the source `idle_after=` too if it

@@ -304,9 +304,17 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
     `list(text)` to send its letters. With `config=FlightsConfig` the node calls `f(item, config)` with the current
     configuration.
 
-    An item with more than 10,000,000 results is rejected, unless they are a list or tuple. With `stream=True` nothing
-    is collected: results leave as they come, as fast as later nodes take them, and stay sent if the iterable raises.
-    Event time and checkpoints wait for its end. This costs more for each item, so it is for long iterables.
+    By default the node collects all results of an item before it sends them. It rejects an item with more than
+    10,000,000 results, unless they are a list or tuple.
+
+    `stream=True` removes this limit. It costs more for each item, so use it for long iterables:
+
+    - Results leave as they are produced, and the generator waits while downstream nodes are busy.
+    - If the generator raises, its earlier results stay sent, and the item leaves by `error`.
+    - The next item, event time, checkpoints and changes of settings wait until the generator ends. So read an endless
+      feed with a source, such as `Replay`.
+    - `stop()` and the timeout of a drain close the generator. In a single-process run, a `Take` that has all its items
+      also closes it.
     """
 
     keeps_times = True

@@ -36,14 +36,18 @@ class SetTime(TimeOrigin, Step[T, T], TakesColumns):
     Use it where the time is known only after a line is parsed or a message is unpacked. The source then needs no
     `time=`. If it has one, its event times, its lag and its idleness end here.
 
-    The options are those of a source. `time` is the name of a field, or a function of the item. Its value is a number
-    of seconds, a datetime or ISO text; with `date_format`, it is text in that format of strptime. `zone` is the time
-    zone of values that have none. The watermark stays `lag` behind the newest item, and later windows find items late
-    by it. An item leaves by the port `error` if it has no valid time, or one more than `ahead` seconds in the future.
+    The options are those of a source:
 
-    After `idle_after` seconds without an item, this node holds no frontier back, and `advance_when_silent` lets its
-    event time follow the clock. Neither acts while a node before it still works on items. `run.tune` changes `lag` and
-    `idle_after`.
+    - `time` is the name of a field, or a function of the item. Its value is a number of seconds, a datetime or ISO
+      text. An item without a valid time leaves by the port `error`.
+    - `date_format` is a format of strptime, for text that is not ISO. It must include a year.
+    - `zone` is the time zone of values that have none.
+    - `lag` is how far the watermark stays behind the newest item. `run.lateness()` recommends a value.
+    - `ahead` is how many seconds a time may be in the future. A later item leaves by `error`.
+    - `idle_after` is the number of seconds without an item after which this node stops holding back the frontier.
+
+    `advance_when_silent` lets event time follow the clock. The node counts as neither silent nor idle while a node
+    upstream still works on items. `run.tune` changes `lag` and `idle_after`.
 
     There is one watermark for all items, so `lag` must also cover the disorder between files or partitions. On workers,
     this node and all nodes before it run on one shard, which keeps the order of the items.

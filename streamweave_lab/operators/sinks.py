@@ -54,6 +54,9 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, Generic[T]):
         run["all"].items  # [1, 2]
 
     The list has no limit, so use it for short streams.
+
+    `run["all"].to_pandas()` returns the items so far, even while the run continues. With the extra `tables`, Polars and
+    DuckDB read the node directly: `polars.DataFrame(run["all"])`. `Latest` and `TopK` can be read in the same ways.
     """
 
     guarantee = "effectively once"

@@ -169,7 +169,7 @@ class Sample(Step[T, T]):
 
 
 class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
-    """Sends the first item of each key, and drops those that follow within `within` seconds of event time.
+    """Sends the first item of each key, and drops that key's items for the next `within` seconds of event time.
 
         sw.Deduplicate("new", lambda event: event.id, within=3600)
 

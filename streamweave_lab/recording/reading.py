@@ -228,6 +228,20 @@ def read_record(store: Store | str | os.PathLike[str], graph: str | None = None)
     On workers, the process that started the run keeps the record, so memory and signals are those of that process.
     `run_to_end()` records real times; to stay repeatable, it mentions the run before only if that ended badly.
 
+    Each recorded moment has its latencies, data ages, state sizes, limits, memory and findings. Histograms keep only
+    their median and 99th percentile. Most moments have only the newest checkpoint, but `last_status()` has the last 20.
+    The record also contains failed items and samples. It stays when a run starts from scratch or from a savepoint.
+
+    Recording has these limits:
+
+    - A record that cannot be written never harms the run, which reports `record.failed` once and keeps trying. The last
+      20 MB of a disk are left for checkpoints.
+    - A store that hangs delays the first item by at most 1 s, and the end by 2 s.
+    - A call that lets no other thread run, such as an endless regular expression, stops the recording. The run then
+      seems to have been killed when that call began.
+    - There is no record with `record=False`, `--record off`, `run_to_end(shards=…)` or `sw.testing`. Your own store
+      keeps a record only if it has a method `record_shelf()`.
+
     Raises: StateError if there is no record, or if it cannot be read now.
     """
     if isinstance(store, str | os.PathLike):

@@ -113,7 +113,17 @@ _TEXT_OF_UNCOUNTED = {
 
 @dataclass(frozen=True)
 class Loss:
-    """The items that a run has dropped in one place for one cause."""
+    """The items that a run has dropped in one place for one cause.
+
+    - Items that a `Filter`, `Take` or `Throttle` leaves out are not losses. Items that a failed run keeps for a resume
+      are not losses either.
+    - After a resume, `Status.losses` includes the losses of earlier runs, and any state that `allow_changed=True` has
+      discarded. `Status.earlier_losses` lists these separately. They affect no counter, exit code or drain report.
+    - At the end of a run, the items that a finished node still `holds` have the cause `left`. This also applies to a
+      node that is suspended without a snapshot.
+    - The event `data.items_left` warns of those items, and of any that an orderly end leaves on an edge. The warning
+      appears under the cell, on a script's stderr, or in the log.
+    """
 
     place: str
     """A node, or an edge such as "parse.out -> delays.in"."""

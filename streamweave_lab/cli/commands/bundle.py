@@ -23,8 +23,12 @@ from streamweave_lab.extras import MODULES, needing
 {SPEC} Leave the name out if there is only one graph.
 
 The folder gets app.py, your own modules, the data that the graph reads, pinned requirements, a configuration file and a
-Dockerfile. It gets no secret. A warning names each statement, file and variable that stays behind. A second call keeps
-the files that you have edited. Exit codes: 0 written, 78 the graph is wrong or its code has a secret.
+Dockerfile. It gets no secret. A warning names each statement, file and variable that stays behind. To install the
+bundle by hand, run `pip install -r requirements.txt` in its folder.
+
+A second call keeps the files that you have edited. If there is new content for such a file, it is written to NAME.new.
+
+Exit codes: 0 written, 78 the graph is wrong or its code has a secret.
 """
 )
 @graph_argument
@@ -36,7 +40,8 @@ the files that you have edited. Exit codes: 0 written, 78 the graph is wrong or 
     type=click.Choice([*MODULES]),
     metavar="NAME",
     multiple=True,
-    help="Also install this extra, such as cluster or tables. Can be repeated.",
+    help="Also install this extra, such as cluster or tables. With tables, CSV files can run on columns, and an "
+    "attached notebook can plot the results. Can be repeated.",
 )
 @click.option(
     "--include",

@@ -40,6 +40,13 @@ class KafkaServer(Server):
     `address` is "host:port", or several with commas. A `user` or a certificate turns TLS on. `options` passes
     further settings to librdkafka. For OAuth these may include `oauth_cb`, the function that confluent-kafka calls for
     a token and its time of expiry. `password` may be a function without arguments.
+
+    The OIDC options of librdkafka work too. While the token server is unreachable, the run uses its current token, and
+    then waits.
+
+    A deployed configuration file may contain harmless `options` such as `client.rack`. Pass secret options with
+    `--secret kafka.options`, as a JSON object such as `{"sasl.oauthbearer.client.secret": "…"}`. They are merged with
+    the options in the file.
     """
 
     tls: bool | None = None

@@ -56,6 +56,16 @@ class MQTT(MessageSource[T, MQTTServer]):
     A payload such as `21.5` has no event time. With `envelope=True, time="time"` it gets the time of its arrival, and
     you can use `sw.mean("value")` with `key="topic"`. Messages that were queued during a restart then fall into the
     window of the restart.
+
+    **Limits.**
+
+    - While the graph is slow or paused, the source buffers up to 65,535 messages or 64 MiB, and then warns with
+      `source.full`. The broker queues further messages up to its own limit, and drops the rest.
+    - Messages that Mosquitto has dropped are reported as a gap if the source may read `$SYS/broker/version`. With MQTT
+      3.1.1, the source must also have only one filter.
+    - The source cannot detect what other brokers drop, or that a killed broker has restarted with older data.
+    - Mosquitto accepts a filter that its ACL forbids, and then sends nothing.
+    - Each filter is sent in a separate SUBSCRIBE, because hosted brokers limit the number of filters in one.
     """
 
     _server_type = MQTTServer  # the base class turns an address into this

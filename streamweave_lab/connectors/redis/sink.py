@@ -34,7 +34,11 @@ class RedisStream(MessageSink[RedisServer]):
         {"n": 3} with field="data"       data {"n":3}
 
     `max_length` removes the oldest entries, also those that nobody has read. If the server loses rows that it has
-    confirmed, the next write fails the run; with `on_gap="continue"` it warns.
+    confirmed, the next write fails the run; with `on_gap="continue"` it warns with `sink.gap`.
+
+    The sink counts its entries in a hash, such as `{copies}:streamweave` for the stream
+    `copies`. So the Redis user needs `EVAL` and access to both keys. A count that has not been used for 30 days may be
+    removed.
     """
 
     guarantee = "effectively once"

@@ -54,6 +54,9 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
     `start` is "earliest", "latest", a time, or an id such as "1700000000000-0", after which to begin. With
     `follow=False`, the source ends at the entries that were the last when it began. A stream that does not exist fails
     the run, unless `wait_for_streams` is set. So do entries that were removed before they were read; see `on_gap`.
+
+    The source reports a gap if an unread entry or the stream was deleted, or if the server has restarted with older
+    data. It needs only the permissions `+@read +multi +exec`, and can read from a server whose memory is full.
     """
 
     guarantee = "effectively once"

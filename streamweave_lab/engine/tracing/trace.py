@@ -39,7 +39,11 @@ class Trace:
     assert trace.why(trace.results["out"][0]).items == [1, 7]
     ```
 
-    It sees only what travels on edges: not a table that a function reads, nor a list that it fills.
+    A trace sees only what travels on edges. It does not list the rows of a `Lookup`'s table, or of a table that a
+    function reads. It does not notice if a function keeps items in an outer list or dict.
+
+    Texts, pictures and `to_pandas()` show only what the graph's `redact` allows. `items` and `results` are not
+    redacted.
     """
 
     def __init__(self, recording: Recording) -> None:
@@ -72,7 +76,7 @@ class Trace:
 
         Give the item, its row of a table, some of its fields as a dict, such as `{"id": 17}`, or its number `n`.
 
-        Raises: ValueError unless exactly one item fits.
+        Raises: ValueError unless exactly one item fits. If several fit, the error lists their numbers.
         """
         if isinstance(item, SourceItem):
             return self.follow(n=item.n)
@@ -82,9 +86,18 @@ class Trace:
         """Return the items of the sources that made a result, and the item that closed its window.
 
         Give the result as a sink has it, its row of `to_pandas()`, some of its fields as a dict, or its number `n`.
-        It may be from another run of the graph.
+        It may be from another run of the graph. The answer also lists the items that came too late for the result.
 
-        Raises: ValueError unless exactly one result fits.
+        The answer is exact for all built-in nodes, and for your own stateless nodes. If a node of yours may keep state,
+        the answer says "at most these" and `is_exact` is False. It then lists all items that the node had received, or
+        for a `KeyedStep` all items of the key. The trace assumes that a node keeps state in these cases:
+
+        - The node has an attribute with a list, a dict or another mutable object.
+        - The function of a `Map`, `FlatMap`, `Iterate` or `Assign` assigns to a `global` or `nonlocal` name, or the
+          function is a method or callable object, and that object changes.
+        - That object, or a global container that the node's class refers to, is larger than about 25 kB.
+
+        Raises: ValueError unless exactly one result fits. If several fit, the error lists their numbers.
         """
         return origin_of(self._recording, self._number("result", result, n))
 
@@ -118,7 +131,8 @@ class Trace:
         """Return the picture of event time against arrival, which a trace also shows as the last line of a cell.
 
         Its slider plays the arrivals. A click on an item shows its way, and a click on a result its items. `beside` is
-        a second trace, which gets the same axes and the same slider.
+        a second trace, which gets the same axes and the same slider. A click on an item then shows its way in both
+        traces. A saved notebook keeps a still picture.
 
         Raises: MissingExtraError without the extra `console`.
         """

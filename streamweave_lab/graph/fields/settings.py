@@ -51,7 +51,8 @@ def setting(
     The graph builds a Config class with a live field for each of its settings: `graph.config_class`. So the value can
     also come from a file, as in `graph.start("plant.toml")`, from the variable STREAMWEAVE_LEAST, or from the console,
     where a number with two limits gets a slider and `description` is shown. Each item is handled under exactly one
-    value, as if that were a constant in the code. The graph stays on columns.
+    value, as if that were a constant in the code. The graph stays on columns. On workers, an item that moves to another
+    shard during a change may meet the new value there.
 
     `default` gives the type: a number, a text, True or False, a Decimal, a date, a time or a timedelta; or a list of
     these, as in `sw.col("sensor").is_in(sw.setting("sensors", ["a"]))`. A whole number also takes fractions. Declare a

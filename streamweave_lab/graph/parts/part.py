@@ -39,6 +39,10 @@ class Part(Inlet[I_contra], Outlet[O_co]):
     `part["parse"]` is a node or an inner part. A graph has a part if one of its paths uses the part or a port of the
     part, or if it is given the part itself. Parts with the same name are drawn as one.
 
+    A part can contain sources and sinks. A notebook draws it, and Mermaid shows it as a `subgraph`. If your paths use
+    only single nodes, such as `part["parse"]`, pass the part itself to `Graph` too. A chain without a name needs no
+    part: `a >> (b >> c)` is the same as `a >> b >> c`.
+
     Each port at which the part has no edge is a port of the part. `part.inputs` and `part.outputs` have them by name,
     and they are attributes too.
 

@@ -25,7 +25,11 @@ from streamweave_lab.showing import show_error
 class SingleWidget(BaseWidget):
     """The base of the single widgets. Each shows one part of the console of `run`, which may be attached.
 
-    `layout` is an `ipywidgets.Layout`, or a dict such as `{"width": "300px"}`.
+    `layout` is an `ipywidgets.Layout`, or a dict such as `{"width": "300px"}`. By default, widgets in a row share its
+    width, and a figure grows with its widget.
+
+    Clicking a node's name in any widget shows that node in the run's `Diagram`. All widgets of a run share the messages
+    of its console, so together they cost about as much as one console.
 
     The traits are read-only. They follow the run about once a second, also while no page shows the widget. Observers
     are called on the kernel's event loop, so they must not block. An error in one becomes a warning.

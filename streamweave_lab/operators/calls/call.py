@@ -26,31 +26,43 @@ class Call(Step[I_contra, O_co], Attempting):
 
         sw.Call("lengths", len, concurrency=16, rate="300/min", attempts=5, timeout="30s")  # "so", "long" → 2, 4
 
-    An async function is awaited, and a plain one runs in threads. At most `concurrency` calls are under way. With
-    `config=FlightsConfig` the node calls `f(item, config)` with the current configuration.
+    **Arguments**
 
-    With `batch=64`, `f` takes a list of up to 64 items, and returns as many results, as a list or an array. A batch
-    that is not full leaves after `wait`. If its call fails, all its items fail.
+    - `f`: an async function is awaited, and a plain function runs in threads.
+    - `concurrency`: the most calls that run at once.
+    - `rate`: text such as "300/min" or "20/10s", or a number of calls per second. Items wait, and none is dropped. Each
+      attempt counts, and a batch is one call. Calls are spread evenly at 98 % of the rate, because requests arrive less
+      evenly than they leave. The rate applies to one node in one run. On workers, a node with a rate runs on one shard.
+      If the node gets its rate only through tuning, each of its shards gets an equal share.
+    - `batch`, `wait`: with `batch=64`, `f` takes a list of up to 64 items and returns as many results, as a list or an
+      array. A batch that is not full is sent after `wait`. If its call fails, all its items fail.
+    - `attempts`: the most calls for one item. The item then leaves by `error` with its last failure. While an item
+      waits for a retry, calls continue for about 1,000 later items, whose results wait.
+    - `delay`, `backoff`, `max_delay`: the first wait is `delay`, and each further one is `backoff` times as long, up to
+      `max_delay` (by default 60 seconds, or `delay` if that is longer).
+    - `errors`: the exceptions to retry. After any other exception, the item leaves by `error` at once.
+    - `timeout`: a slower attempt fails with a CallTimeoutError. A coroutine is cancelled. A thread cannot be cancelled,
+      so it is abandoned and no longer counts for `concurrency`. A node abandons at most 100 calls; the next one hangs.
+    - `config`: with `config=FlightsConfig` the node calls `f(item, config)` with the current configuration.
 
-    `rate` is text such as "300/min" or "20/10s", or the calls of a second. Items wait for it, and none is dropped.
-    Each attempt counts, and a batch is one call. Calls are spread evenly, at 98 % of the rate. On workers, a node with
-    a rate runs on one shard.
+    **Retry-After.** An exception may have `retry_after`, or the header Retry-After in its `headers` or
+    `response.headers`, as the HTTP errors of httpx, requests, aiohttp and urllib do. The node then starts no call for
+    that long, and this wait replaces `delay`. Afterwards it starts with one call, and doubles the number each round.
 
-    `f` is called at most `attempts` times for an item. The first wait is `delay`, and each further one is `backoff`
-    times as long, up to `max_delay` (by default 60 seconds, or `delay` if that is longer). The item leaves by `error`
-    with its last failure, or at once with one that is not among `errors`. If an exception has `retry_after`, or the
-    header Retry-After in its `headers` or `response.headers`, the node begins no call for that long,
-    and that wait takes the place of `delay`.
+    **Changed items.** With `attempts` above 1, each attempt and the port `error` get the item as it arrived: a copy, if
+    a failed attempt has changed it. Connections and locks in it are not copied, nor is an item with over 32 MB of
+    arrays or 4 MB of other data. If such a large item is seen to change, `data.item_half_done` warns.
 
-    With `attempts` above 1, each attempt and the port `error` get the item as it came: a copy, if a failed attempt has
-    changed it. Connections and locks in it are not copied, nor is an item with over 32 MB of arrays or 4 MB of other
-    data. If such a large item is seen to change, `data.item_half_done` warns.
+    **Checkpoints.** A checkpoint or suspend waits for the items ahead of it. If a call is not due within 5 seconds,
+    it saves those items instead. This requires that only one edge enters the node, that at most about 1,000 items wait,
+    and that they are plain data which a checkpoint can serialize. A drain or a change of settings always waits. A
+    resume repeats the calls whose results had not left the node, and forgets a Retry-After.
 
-    An attempt that takes more than `timeout` fails with a CallTimeoutError. A coroutine is cancelled; a thread cannot
-    be, so it is abandoned, and no longer counts for `concurrency`. A node abandons at most 100 calls; the next hangs.
+    **Monitoring and tuning.** The console counts failed attempts, says when the rate is the bottleneck, and lists the
+    waiting items under State. `run.tune` changes `concurrency`, `rate`, `timeout` and the size of a `batch`.
 
-    `run.tune` changes `concurrency`, `rate`, `timeout` and the size of a `batch`. A resume repeats the calls whose
-    results had not left the node.
+    **Tests.** `run_to_end()` waits in real time for the rate and for retries. Once a socket has been used, it also
+    waits for the sleeps in `f`. Only `run_virtual` skips these waits.
 
     Raises: GraphError if an argument is out of range.
     """

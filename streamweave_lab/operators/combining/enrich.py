@@ -86,6 +86,9 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
     `late` instead. An item or row leaves by `error` if a function raises on it, or if it arrives while `hold` of them
     wait.
 
+    The run warns about partly late rows. They are common if the table is sorted by key. Sort the table by time instead,
+    or give its source the `lag` that `run.lateness()` recommends.
+
     Raises: GraphError if `within`, `every` or `hold` is out of range, or `within` is given with `as_of=False`.
     """
 

@@ -86,15 +86,27 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     - `after(seconds)`, which calls `on_timeout(now)` once that much time has passed on the clock;
     - `cancel()`, which cancels the timers.
 
-    Timers go off as if each item came alone, followed by its watermark, so speed and batches make no difference. The
-    item that moves the frontier past a timer comes before that timer, and can still cancel it.
+    **Timers** are checked against the watermark after every item, whatever the batch size. So a fast replay gives the
+    same results as a live run.
 
-    Items are processed as they arrive. The run counts those that come after a later one of their key. With
-    `in_order = True` in the class, items wait until the frontier has passed them, and items and timers are processed in
-    the order of event time; of items with equal times, the first to arrive comes first. The node then advances only
-    when the frontier passes a multiple of `every` seconds, and an item earlier than the last of these is late and
-    leaves by `late`. An item without event time leaves by `error`, and so does one that arrives while `hold` items
-    wait.
+    - The item that moves the frontier past a timer is processed before that timer, and can still cancel it. Without
+      `in_order`, a watchdog therefore notices a gap only if an item of another key falls into the gap.
+    - Items that an upstream `Filter` drops still advance event time.
+    - Downstream of a window or of other timers, event time advances to each result before that result arrives.
+    - `Batches`, `Delay` and counting windows upstream of a node with timers process their items one by one. That is
+      several times slower than whole batches.
+
+    **Order.** By default, items are processed as they arrive. The node counts each item that arrives after a later item
+    of its key, as long as that key has values or timers. The first such item causes the event `data.out_of_order`,
+    which is a warning if the class has timers. `explain()` and the console then show the count. Items from before a
+    resume are not compared.
+
+    With `in_order = True` in the class, items wait until the frontier has passed them:
+
+    - Items and timers are processed in event-time order. Items with equal times keep their order of arrival.
+    - The node advances only when the frontier passes a multiple of `every` seconds. An item earlier than the last such
+      multiple is late, and leaves by `late`.
+    - An item leaves by `error` if it has no event time, or if it arrives while `hold` items wait.
 
     Items sent in `on_timer` have the event time for which the timer was set, or the time that the node had reached if
     that is later. Items sent in `on_timeout` have the frontier. When all inputs have ended, every timer that is still

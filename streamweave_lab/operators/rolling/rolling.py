@@ -104,9 +104,9 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
     An item leaves by `error`, and is in no window, if `key` or an aggregate refuses it, or if `hold` rows wait. If only
     its result cannot be calculated, the unfinished row leaves by `error` but still counts for later rows.
 
-    A large window takes about as long for each row as a small one. `sw.quantiles` is always exact, and gets slower
-    above some 10,000 rows. A fold of your own goes through the whole window for each row, unless it has `merge=` and
-    begins with a number or a tuple of numbers that changes nothing in a merge.
+    A large window needs more memory, but takes about as long for each row as a small one. `sw.quantiles` is always
+    exact, and gets slower above some 10,000 rows. A fold of your own goes through the whole window for each row, unless
+    it has `merge=` and begins with a number or a tuple of numbers that changes nothing in a merge.
 
     `expire_after` forgets a key that has had no row for that many seconds of the run's clock, unless one still waits.
     With a duration for `over` and no `sw.previous`, keys whose rows are too old to count are forgotten anyway.

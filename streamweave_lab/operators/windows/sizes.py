@@ -82,6 +82,10 @@ class Tumbling(_WithUnits):
     ones grow. `start` and `end` are still seconds since 1970-01-01 UTC. For weeks from Monday, months and years, see
     `Calendar`.
 
+    Without `zone`, windows follow UTC, and `Tumbling("1w")` begins on Thursday, as 1970 did. The run warns once about
+    such weeks. It also warns if the windows would contain different items in the zone of the source or of its times.
+    Pass `zone="UTC"` to confirm that you mean UTC. Any `offset`, even 0, turns off both warnings.
+
     When the clocks jump over the start of a window, it begins at the jump. Where a historic zone was not a multiple of
     15 minutes from UTC, the instant from which items are late may depend on the size of batches. A resume with another
     zone or offset is refused; by a `WindowJoin` only if that moves an open window.

@@ -107,9 +107,10 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
     dict of folds sends flat rows: dicts with the key's columns, `start` and `end` as datetimes, and the aggregates. A
     single fold sends `WindowResult(key, start, end, value)`, with times in seconds. Or `how` is a function of a
     `Pane(key, start, end, items)`, and what it returns is sent as it is.
+    The datetimes in flat rows are in UTC, unless `size` has a zone.
 
     `key` is a field name, a list of names or a function; the column of a function is `key`. Without it there is one
-    pane for each window, with the key None.
+    pane for each window, with the key None. Items whose key is missing form one group.
 
     `size` says which items belong together. `Tumbling("1min")`, `Calendar("month")`, `Sliding("1h", every="1min")` and
     `Session("10min")` go by event time; `Counting(100)` and `ProcessingTime(5)` do not need it.
@@ -141,7 +142,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
     window with items. Their count and sum are 0, and their mean is None. When the input ends, a key gets none for a
     window that ends after both the newest event time and its own last window. Sessions have no empty panes. When the
     hour is over, the key is forgotten until its next item. A late item within `allowed_lateness` corrects an empty
-    window, but adds no empty windows for the past.
+    window, but adds no empty windows for the past. Empty windows are sent only while event time advances, through the
+    items of other keys or through `advance_when_silent`.
 
     An item on which `key` or the fold raises leaves by `error`, and so does one that needs an event time and has none;
     its pane stays as it was, in all aggregates. A pane whose result cannot be made leaves by `error` as a whole.

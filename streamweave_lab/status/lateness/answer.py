@@ -57,7 +57,11 @@ class Lateness:
 
     The advised `lag` is the smallest round one that keeps 99.9 % of the items; if the present one does, the smallest
     that keeps all. It does not wait for outliers. Without late items it is the present lag. After
-    `run.tune(source, lag=…)` it goes only by the items that the new lag would have lost too.
+    `run.tune(source, lag=…)` the advice ignores earlier late items that the new lag would have kept.
+
+    `run.lateness()`, `run.explain()` and the console's **Late?** button give the same advice, which also covers partly
+    late items. All three work while the graph runs, on workers, and with `sw.attach`. To apply the advice, press its
+    button in the console, or call `run.try_advice`, which also measures the effect.
 
     A new run on the same items keeps at least the advised share. For sessions, on workers, and behind nodes that hold
     items back, a smaller lag may be enough. With several sources, each is raised by what its own late items need;

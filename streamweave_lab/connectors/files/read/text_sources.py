@@ -77,6 +77,16 @@ class Lines(FileSource[str]):
 
     A line that cannot be decoded leaves by the port `error`, as bytes. A line may have 16 MiB.
 
+    **Compression.** gzip, bz2, xz, zip and zstd are detected by content, and `run.explain()` shows what was detected.
+    URLs and zstd need the extra `files`.
+
+    **Order.** When files are merged by `time` without `follow`, a row is late only if it is more than `lag` out of
+    order within its own file. Each remote file that is being merged keeps a connection open. Rows from different shards
+    arrive in any order.
+
+    **Backlog.** A source that follows files estimates its backlog from the unread bytes or records, even while the run
+    is paused. `run.explain()` and the alert `StreamweaveLagGrows` report a growing backlog.
+
     Raises: FileNotFoundError; GraphError for an option that cannot be used with this path.
     """
 
@@ -102,6 +112,9 @@ class JSONLines(FileSource[Value]):
 
     Dates in the field of `time` and in the fields of `types` are read as by `CSV`, also with `date_format`. In a dict
     they become ISO text.
+
+    These rules for dates do not apply to nested fields. The field names of `types` must match the keys exactly. Without
+    `types`, items are the values that `json.loads` returns. Use `JSONArray` for a file that holds one array.
     """
 
     def __init__(

@@ -49,6 +49,16 @@ class Kafka(MessageSource[T, KafkaServer]):
     - `format`: may also be a schema registry's deserializer, such as `AvroDeserializer(registry)`.
     - `envelope=True`: items are Messages with key, headers, timestamp and offset. A tombstone then has the value None;
       otherwise it leaves by the port `error`.
+
+    The topics must exist. The source reports a gap if retention has removed unread messages, if a topic was recreated,
+    or if its log was truncated.
+
+    **Limits.**
+
+    - An open transaction blocks its partition, because the source reads only committed messages. A killed run leaves
+      its transaction open for up to a minute.
+    - While one partition has no leader, the whole source waits.
+    - Consumer lag is counted in offsets, so it is too high for topics with transactions or compaction.
     """
 
     guarantee = "effectively once"

@@ -58,6 +58,14 @@ class KafkaTopic(MessageSink[KafkaServer]):
     An item that cannot be encoded, or that the topic refuses, leaves by the port `error`. While the broker is away,
     the sink holds up its senders and the run says why.
 
+    **The count of written messages** is stored as an offset. Exclude the groups that begin with `prefix` ("streamweave"
+    by default) from alerts on consumer lag. A resume is refused if the count is ahead of its checkpoint, or if the
+    count is needed and gone. Kafka forgets it after 7 days without a run.
+
+    **Avoid Kafka 4.3.0 to 4.4.0** for "effectively once". When a broker goes down, a hanging transaction may block the
+    sink and the topic's consumers (KAFKA-20734). Find the transaction with `kafka-transactions.sh find-hanging`. Then
+    `abort` it in `__consumer_offsets` and in each partition with its producer id. Some messages may then arrive twice.
+
     Raises: GraphError for an invalid argument. The run fails with ServerError for a wrong topic or password.
     """
 

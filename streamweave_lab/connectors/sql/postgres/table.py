@@ -59,6 +59,20 @@ class PostgresTable(TableSink):
     `mode` says what a run that is not resumed does with a table that has rows: "new" refuses it (the default without
     `key`), "append" adds to it (the default with `key`), and "replace" deletes its rows first.
 
+    **Limits.**
+
+    - The role needs CREATE on the schema until the table and the bookkeeping tables exist. If another program drops the
+      table, the run creates it again.
+    - The bookkeeping that a resume needs is dropped once its run has been idle for 30 days.
+    - When a single-process run resumes after a crash, it reads the whole table to find the rows to delete.
+      `statement_timeout` must allow that.
+    - That search misses rows that were updated, rewritten by `ALTER TABLE`, restored from a dump, or redirected by a
+      view, rule or trigger. The run warns that they may be repeated. To avoid this, use `key` or workers.
+    - On workers, returning to a savepoint has the same limits. If the role lacks the privileges that a run with a store
+      needs, the newer rows stay in the table.
+    - With neither a store nor `key`, a server crash can repeat the rows of one commit. `sink.rows_repeated` warns of
+      it.
+
     Raises: GraphError or ValueError for an invalid argument; MissingExtraError. The run fails with StateError if the
     table has rows and `mode` is "new", if the table does not fit `columns` or `key`, if the role lacks a right,
     if the server has never answered, or if the checkpoint is older than the last 1,000.

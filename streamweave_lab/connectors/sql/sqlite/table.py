@@ -57,6 +57,12 @@ class SQLiteTable(TableSink):
     `mode` says what a run that is not resumed does with a table that has rows: "new" refuses it (the default without
     `key`), "append" adds to it (the default with `key`), and "replace" deletes its rows first.
 
+    **Limits.**
+
+    - The bookkeeping that a resume needs is kept only for the last 10 runs of each table.
+    - A full disk fails a single-process run. Free some space, and resume.
+    - A worker that hangs while writing keeps the database locked.
+
     Raises: FileNotFoundError if the folder does not exist; GraphError for an invalid argument. The run fails with
     StateError if the table has rows and `mode` is "new", if the table does not fit `columns` or `key`, or if the
     checkpoint is older than the last 1,000 with new rows.

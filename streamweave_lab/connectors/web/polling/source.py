@@ -76,6 +76,18 @@ class HTTP(MessageSource[T, WebServer]):
     - A changed row below the highest cursor is skipped, with one warning `source.gap`; without a warning if `key` is
       the cursor. To get each change, name the changing fields in `key` too.
     - If there are more rows than before among those that are no longer remembered, they are skipped, with one warning.
+
+    With neither `cursor` nor `key`, every poll sends all rows. With a cursor, the 10,000 remembered rows are the newest
+    that the API still returns.
+
+    **Pagination.**
+
+    - `source.one_page` warns if a response names a next page and you have not passed `next_page`.
+    - Pages in descending order need a `lag` that spans all rows of a poll.
+    - The query string of your address is treated as a secret, but `params` are not.
+    - When the server links to the next page, the source adds only the secret parameters of your address that the link
+      lacks, such as `api_key`. If the server rejects that request, the source tries all parameters, and then none.
+    - An address that a `next_page` function returns is tried with all parameters first.
     """
 
     _server_type = WebServer  # the base class turns an address into this

@@ -33,6 +33,9 @@ class SSE(ListeningSource[T]):
     If the events have ids, each new connection asks for those after the last one, also in a resumed run, and the
     guarantee is "at least once". Otherwise it is "at most once", and each new connection is reported as a gap. The
     source ends when the server answers 204.
+
+    The source notices that the server has forgotten events only if the ids count up by 1. For a quiet feed without
+    heartbeats, pass a `WebServer` with a longer `timeout`.
     """
 
     _retry_seconds: float | None = None

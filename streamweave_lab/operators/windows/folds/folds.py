@@ -54,7 +54,11 @@ S = TypeVar("S", bound=Any)
 
 
 class WindowResult(NamedTuple, Generic[K, V]):
-    """The result of a fold for one key in one window; `start` and `end` are event times in seconds."""
+    """The result of a fold for one key in one window; `start` and `end` are event times in seconds.
+
+    They count from 1970-01-01 UTC, even if the window has a zone. To get a local time, call
+    `datetime.fromtimestamp(result.start, ZoneInfo("Europe/Berlin"))`.
+    """
 
     key: K
     start: float
