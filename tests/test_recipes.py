@@ -2,7 +2,9 @@
 
 import json
 import re
+import sqlite3
 import sys
+from contextlib import closing
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -19,16 +21,24 @@ import pytest
 import streamweave_lab as sw
 
 PAGE = (Path(__file__).parents[1] / "docs/explore/recipes.md").read_text(encoding="utf-8")
-RECIPES = dict(re.findall(r"## ([^\n]+)\n\n```python\n(.*?)```", PAGE, re.DOTALL))
+BLOCKS = re.findall(r"## ([^\n]+)\n(?:(?!\n## ).)*?```(python|py)\n(.*?)```", PAGE, re.DOTALL)
+IMPORT, SHOW = "import streamweave_lab as sw\n\n", 'graph.run_to_end()["out"].to_pandas()\n'
+RECIPES = {title: code.removeprefix(IMPORT).removesuffix(SHOW) for title, _, code in BLOCKS}
+"""By title: the input, an empty line, and the code that builds `graph`."""
 
 pytestmark = pytest.mark.filterwarnings("error::RuntimeWarning")
 anywhere = pytest.mark.parametrize("shards", [None, 3])
 
 
+@pytest.fixture(autouse=True)
+def _in_an_empty_folder(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+
+
 def result_of(title, shards=None, **inputs):
-    first_line, rest = RECIPES[title].split("\n", 1)
+    own_input, rest = RECIPES[title].split("\n\n", 1)
     names = {"sw": sw, "__name__": "__main__"}
-    exec(first_line, names)
+    exec(own_input, names)
     assert inputs.keys() <= names.keys()
     names |= inputs
     exec(rest, names)
@@ -55,11 +65,11 @@ def disordered(fields):
 
 
 def test_no_recipe_has_more_than_15_lines():
-    assert len(RECIPES) == 9
+    assert len(RECIPES) == 10
     assert [title for title, code in RECIPES.items() if len(code.splitlines()) > 15] == []
 
 
-@pytest.mark.parametrize("title", [*RECIPES][2:])
+@pytest.mark.parametrize("title", [title for title, language, _ in BLOCKS if language == "python"])
 def test_a_recipe_has_results_as_it_is_written(title):
     assert len(result_of(title))
 
@@ -103,7 +113,7 @@ def test_the_z_scores_are_those_of_duckdb(shards):
     rows = disordered(lambda dice: {"sensor": dice.choice("abc"), "temp": dice.paretovariate(2)})
     query = """SELECT "at", (temp - avg(temp) OVER w) / stddev(temp) OVER w AS z, lag(temp) OVER w AS before FROM t
         WINDOW w AS (PARTITION BY sensor ORDER BY "at" ROWS 19 PRECEDING) QUALIFY abs(z) > 3"""
-    assert_equals_sql(result_of("A rolling z-score", shards, readings=rows), rows, query)
+    assert_equals_sql(result_of("Anomaly detection with a rolling z-score", shards, readings=rows), rows, query)
 
 
 @anywhere
@@ -119,7 +129,9 @@ def test_the_suspect_payments_are_those_of_duckdb(shards):
     rows = disordered(lambda dice: {"card": dice.randrange(6), "amount": dice.choice([0.5, 20, 900])})
     query = """SELECT "at", card FROM t WINDOW w AS (PARTITION BY card ORDER BY "at")
         QUALIFY lag(amount) OVER w < 1 AND amount > 500 AND "at" - lag("at") OVER w <= 60"""
-    assert_equals_sql(result_of("A small and then a large payment", shards, payments=rows), rows, query)
+    assert_equals_sql(
+        result_of("Fraud detection: a small and then a large payment", shards, payments=rows), rows, query
+    )
 
 
 @anywhere
@@ -142,7 +154,7 @@ def test_the_means_of_unpacked_readings_are_those_of_duckdb(shards):
     ]
     query = 'SELECT device, "at" // 60 * 60 AS start, avg(temp) AS mean FROM t GROUP BY 1, 2'
     rows = pd.json_normalize(messages, "readings", "device")
-    assert_equals_sql(result_of("Unpacked readings", shards, messages=messages), rows, query)
+    assert_equals_sql(result_of("Several readings in one message", shards, messages=messages), rows, query)
 
 
 @anywhere
@@ -162,5 +174,17 @@ def test_the_stock_is_that_of_the_table_whose_changes_it_gets(shards):
         if after is None:
             changes.append(None)
         table[shelf] = after
-    found = result_of("A stock level from change events", shards, changes=changes)
+    found = result_of("Change data capture (CDC)", shards, changes=changes)
     assert_equals_sql(found, [*filter(None, table.values())], "SELECT sku, sum(qty) AS qty FROM t GROUP BY 1")
+
+
+@anywhere
+def test_a_backfill_corrects_its_own_hours_keeps_the_others_and_can_be_repeated(shards):
+    dice = Random(1)
+    rows = [{"at": 60 * n, "euros": dice.randrange(1, 9)} for n in range(600)]
+    result_of("A backfill", shards, history=rows[:120] + [{**row, "euros": 0} for row in rows[120:300]])
+    for _ in range(2):
+        result_of("A backfill", shards, history=rows[120:])
+    with closing(sqlite3.connect("shop.db")) as database:
+        found = pd.read_sql("SELECT * FROM hourly", database, parse_dates=["start"])
+    assert_equals_sql(found, rows, 'SELECT "at" // 3600 * 3600 AS start, sum(euros) AS euros FROM t GROUP BY 1')

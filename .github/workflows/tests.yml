@@ -36,6 +36,27 @@ jobs:
           python-version: "3.11"
       - run: bash tests/run ${{ matrix.suite }}
 
+  site:
+    name: the documentation site
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: python -m venv .venv
+      - run: .venv/bin/python -m pip install -q --constraint tests/locked.txt uv
+      - run: .venv/bin/uv pip install -q --python .venv/bin/python --constraint tests/locked.txt -e '.[docs]'
+      - run: .venv/bin/sphinx-build -W -c docs -d build/doctrees . build/site
+      - uses: actions/upload-artifact@v4
+        with:
+          name: site
+          path: build/site
+          if-no-files-found: error
+
   night:
     name: tests/run ${{ matrix.suite }}
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

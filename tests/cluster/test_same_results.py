@@ -18,9 +18,9 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import operators
 from streamweave_lab.connectors import JSONLinesFile
+from tests.manual.blocks import ROOT, blocks_of
 from tests.on_shards import SHARDS, Comparison, results
 from tests.shard_exemptions import EXEMPTIONS, NOT_REPEATED, Clock, Exemption, MergeOrder, Outcome, Refused, Warned
-from tests.test_readme import ROOT, examples
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
 
@@ -33,11 +33,11 @@ def names(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> dict[str, Any]:
 
 
 @pytest.mark.one_case_in(2)
-@pytest.mark.parametrize("page", ["docs/explore/operators.md", "docs/explore/time.md"])
+@pytest.mark.parametrize("page", ["operators", "time", "own-nodes", "errors", "windows", "joins"])
 def test_the_graphs_of_a_page_give_the_same(page: str, names: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
     comparison = Comparison(monkeypatch)
-    for example in examples(page):
-        exec(example, names)
+    for example in blocks_of(f"docs/explore/{page}.md"):
+        exec(example.code, names)
     assert comparison.compared
     assert comparison.differences == []
 

@@ -68,5 +68,5 @@ def test_quantiles_work_with_the_extra_lab(tmp_path: Path):
     assert done.returncode == 0, done.stderr
 
 
-def test_the_version_is_in_the_page_about_upgrades():
-    assert f"| {sw.__version__} |" in (ROOT / "docs/operate/upgrades.md").read_text("utf-8")
+def test_the_version_is_in_the_page_about_stored_formats():
+    assert f"| {sw.__version__} |" in (ROOT / "docs/reference/formats.md").read_text("utf-8")

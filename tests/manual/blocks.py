@@ -1,21 +1,28 @@
 """The Python blocks of the manual, and a way to get each graph that they build before the example runs it."""
 
 import ast
-import asyncio
 import re
 import sys
 import tempfile
 from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
+from textwrap import dedent
 from typing import NamedTuple
 
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.testing.loop import run_virtual
+from tests.manual.cells import run_cell, stopping_runs
 
 ROOT = Path(__file__).parents[2]
-_BLOCK = re.compile(r"^( *)```(python3?|py|pycon|ipython3?)\n(.*?)^\1```", re.DOTALL | re.MULTILINE)
+BLOCK = re.compile(
+    r"(?P<source>^(?P<indent> *)```(?P<language>python|py)\n(?P<code>.*?)^(?P=indent)```)"
+    r"(\s+```output\n(?P<output>.*?)^(?P=indent)```)?"
+    r"(?=\s+!\[[^]]*\]\((?P<picture>[^)]+)\)|)",
+    re.DOTALL | re.MULTILINE,
+)
 _MAKERS = ("__init__", "from_mermaid", "extended")
 """The methods of Graph by which an example gets a graph."""
 
@@ -27,9 +34,17 @@ class Block(NamedTuple):
     code: str
     is_excerpt: bool
     """Whether it is marked `py`, which says that it does not run as it stands."""
+    output: str
+    """What the page says that it shows."""
+    picture: str | None
+    """The path of a picture right below it, which shows the value of its last line."""
 
     def __str__(self):
         return f"{self.page.removeprefix('docs/')}:{self.number}"
+
+    @property
+    def file(self):
+        return f"<cell {self.number}>"
 
     @property
     def names_a_graph_maker(self):
@@ -46,10 +61,10 @@ class Block(NamedTuple):
 
 
 def blocks_of(page):
-    found = _BLOCK.findall((ROOT / page).read_text(encoding="utf-8"))
+    found = BLOCK.finditer((ROOT / page).read_text(encoding="utf-8"))
     return [
-        Block(page, number, re.sub(rf"(?m)^{indent}", "", code), language == "py")
-        for number, (indent, language, code) in enumerate(found, 1)
+        Block(page, number, dedent(each["code"]), each["language"] == "py", each["output"] or "", each["picture"])
+        for number, each in enumerate(found, 1)
     ]
 
 
@@ -68,43 +83,35 @@ def build(block, wanted, names, replacements):
     """
     *before, _ = block.with_those_before()
     names["sw"] = sw
+    code = block.code
+    for old, new in replacements.items():
+        assert old in code, f"{block} has no {old!r} any more"
+        code = code.replace(old, new)
+
+    async def run_cells():
+        async with stopping_runs():
+            for each in before:
+                await run_cell(each.code, each.file, names)
+            try:
+                with _ending_at_graph(wanted):
+                    await run_cell(code, block.file, names)
+            except _BuiltError as built:
+                return built.args[0]
+        return None
+
     with _lasting_folders(), _without_checks():
-        for each in before:
-            _run(each.code, each.page, names)
-        code = block.code
-        for old, new in replacements.items():
-            assert old in code, f"{block} has no {old!r} any more"
-            code = code.replace(old, new)
-        try:
-            with _ending_at_graph(wanted, block.page):
-                _run(code, block.page, names)
-        except _BuiltError as built:
-            return built.args[0]
-    return None
-
-
-def _run(code, page, names):
-    compiled = compile(code, page, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
-
-    async def in_a_notebook():
-        exec(compiled, names)
-        await names["run"].stop()
-
-    if page == "README.md":  # it starts a run without awaiting anything
-        asyncio.run(in_a_notebook())
-    elif awaiting := eval(compiled, names):
-        asyncio.run(awaiting)
+        return run_virtual(run_cells())
 
 
 @contextmanager
-def _ending_at_graph(wanted, page):
+def _ending_at_graph(wanted):
     """Count the graphs that the page itself makes, and not those of the functions that it calls."""
     numbers, make = count(), sw.Graph.__init__
 
     def made(graph, *paths, **options):
         make(graph, *paths, **options)
         frame, called = sys._getframe(1), "__init__"
-        while frame is not None and frame.f_code.co_filename != page:
+        while frame is not None and not frame.f_code.co_filename.startswith("<cell "):
             frame, called = frame.f_back, frame.f_code.co_name
         if frame is not None and called in _MAKERS and next(numbers) == wanted:
             raise _BuiltError(graph)

@@ -23,7 +23,7 @@ def _with_bad(items):
 def plant_bad_item(source, names):
     """Put a bad item into the input of a source that ends by itself. `names` has the variables of the example."""
     if isinstance(source, sw.Replay):
-        source.__dict__ |= _replay_with_bad_item(source, names)
+        source.__dict__ |= _replay_with_bad_item(source)
     elif isinstance(source, c.JSONArray):
         path = names["path"]
         path.write_text(path.read_text().replace("[", f'["{BAD}", '))
@@ -37,11 +37,11 @@ def plant_bad_item(source, names):
         raise NotImplementedError(f"teach this function to give {source!r} a bad item, or add a World for its example")
 
 
-def _replay_with_bad_item(source, names):
+def _replay_with_bad_item(source):
     if isinstance(source._items, list | range):
         items = _with_bad(source._items)
     else:
-        frame = names["frame"]
+        frame = source._items._table
         items = pd.concat([pd.DataFrame([dict.fromkeys(frame, BAD)]), frame], ignore_index=True)
     other = sw.Replay(source.name, items)
     return {"_items": other._items, "total": other.total}

@@ -26,8 +26,8 @@ __all__ = ["kafka"]
 
 pytestmark = pytest.mark.filterwarnings("ignore::RuntimeWarning")  # some examples show a loss; losses are compared
 
-IN_THE_FIRST_SUITE = ("explore/recipes.md:1",)
-WITH_GRAPHS = [block for block in BLOCKS if block.names_a_graph_maker]
+IN_THE_FIRST_SUITE = ("explore/recipes.md:9",)
+TRIED = [block for block in BLOCKS if block.names_a_graph_maker or not block.is_excerpt]
 _CHOSEN_BY_SERVERS = re.compile(r"127\.0\.0\.1:\d+|topic-\d+|(?<=headers={}, time=)[\d.]+")
 """A port, the name of a new topic, and the time at which a message of MQTT has arrived."""
 
@@ -86,7 +86,7 @@ async def replayed(graph, world, store, first):
     runs = []
     if first is not None:
         run = graph.start(world.config(), store=store)
-        if not any(getattr(node, "pauses", False) for node in graph):  # a paced source is slow enough
+        if world.can_be_stepped:
             await run.pause()
             async with asyncio.timeout(10_000):
                 while (left := first - items_read(run)) > 0:
@@ -153,7 +153,7 @@ def check(block, number, request):
         assert resumed == whole
         assert before + after == total
         # A step takes a good item along with a refused one, which may be the last of a very short input.
-        assert first <= before <= first + has_bad_item
+        assert first <= before <= first + whole.refused.total()
         results.append(whole)
     clean, spoilt = results
     assert any(clean.outputs.values())
@@ -184,19 +184,13 @@ def case(block):
     return pytest.param(block, id=str(block), marks=[] if str(block) in IN_THE_FIRST_SUITE else [pytest.mark.systems])
 
 
-@pytest.mark.parametrize("block", [*map(case, WITH_GRAPHS)])
+@pytest.mark.parametrize("block", [*map(case, TRIED)])
 def test_a_graph_of_the_manual_survives_a_bad_item_a_suspend_and_a_resume(block, request):
     graphs = graphs_in(block, request)
-    assert graphs
+    assert graphs or not block.names_a_graph_maker
     for number in range(graphs):
         check(block, number, request)
 
 
-@pytest.mark.systems
-@pytest.mark.parametrize("block", [each for each in BLOCKS if not (each.is_excerpt or each in WITH_GRAPHS)], ids=str)
-def test_no_other_block_builds_a_graph(block, request):
-    assert graphs_in(block, request) == 0
-
-
 def test_each_world_belongs_to_a_block_with_a_graph():
-    assert {*WORLDS, *IN_THE_FIRST_SUITE} <= {*map(str, WITH_GRAPHS)}
+    assert {*WORLDS, *IN_THE_FIRST_SUITE} <= {str(block) for block in BLOCKS if block.names_a_graph_maker}

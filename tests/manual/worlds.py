@@ -21,6 +21,8 @@ from tests.systems.web.test_websocket import Sockets
 class World(ExitStack):
     """The surroundings of an example that needs nothing. `request` is that of pytest."""
 
+    can_be_stepped = True
+    """Whether the test may pause the run, and step it to the middle of its input."""
     seconds_between_looks = 0.09
     """How often the test looks whether it is time to suspend a paced source."""
 
@@ -53,11 +55,22 @@ class Plant(World):
 class Silence(World):
     """The example is about a silence of a minute, which a suspend at its beginning would cut short."""
 
+    can_be_stepped = False
     seconds_between_looks = 40
 
 
-class Paced(World):
-    seconds_between_looks = 0.9
+class Union(World):
+    """Two streams merge, so the order of their items depends on timing."""
+
+    def output_of(self, node):
+        return sorted(output_of(node))
+
+
+class Early(World):
+    """Early results go by the clock, so only the last result is always the same."""
+
+    def output_of(self, node):
+        return output_of(node)[-1:]
 
 
 class RefusedFile(World):
@@ -123,7 +136,7 @@ class Feed(Live):
         url = self.enter_context(WebSite(self._answer)).address
         feed = type("Feed", (ExitStack,), {"url": url})
         self.patch.setattr(streamweave_lab.examples, "LiveFeed", feed)
-        self.replacements["await graph.start().done()"] = "None"
+        self.replacements = {"await run.done()": "await run.stop()", ".items[0]": ".items"}
 
     def _answer(self, request):
         first = int(request.headers.get("Last-Event-ID", -1)) + 1
@@ -243,14 +256,15 @@ WORLDS = {
     "explore/connectors/redis.md:1": Redis,
     "explore/connectors/streams.md:1": Feed,
     "explore/connectors/web.md:1": Polled,
-    "explore/connectors/web.md:4": Relay,
-    "explore/recipes.md:1": Labels,
-    "explore/recipes.md:2": Model,
-    "explore/time.md:4": Silence,
+    "explore/connectors/web.md:5": Relay,
+    "explore/operators.md:6": Union,
+    "explore/recipes.md:9": Labels,
+    "explore/recipes.md:10": Model,
+    "explore/time.md:8": Silence,
+    "explore/windows.md:9": Early,
     "failures.md:1": RefusedFile,
-    "operate/configuration.md:2": Plant,
+    "operate/configuration.md:5": Plant,
     "operate/metrics.md:1": Queues,
     "operate/signals.md:1": Queues,
-    "operate/upgrades.md:1": Paced,
 }
 """By page and number of the block."""

@@ -1,4 +1,4 @@
-"""The private interfaces of libraries that the package uses. docs/extend/architecture.md says where each is used.
+"""The private interfaces of libraries that the package uses. streamweave_lab/README.md says where each is used.
 
 A method that we override fails silently once its library stops calling it, so these tests let the library call it.
 """

@@ -1,6 +1,6 @@
 """The private interfaces of Python that the package uses. Most uses have a fallback, which would hide a change.
 
-docs/extend/architecture.md says where each is used.
+streamweave_lab/README.md says where each is used.
 """
 
 import _imp

@@ -1,6 +1,5 @@
 """What helps to test is found at the front door, and costs nothing until it is used."""
 
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -10,15 +9,21 @@ from types import FunctionType
 import pytest
 
 import streamweave_lab as sw
+from tests.manual.blocks import blocks_of
+from tests.manual.cells import fits, outputs_of
 from tests.messages import wording
 
 PAGE = (Path(__file__).parents[2] / "docs/extend/testing.md").read_text()
-EXAMPLES = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 
 
-@pytest.mark.parametrize("example", EXAMPLES)
-def test_an_example_of_the_page_runs(example: str) -> None:
-    exec(compile(example, "testing.md", "exec"), {})
+def test_the_unit_test_of_the_page_passes() -> None:
+    graph, unit_test, *_ = blocks_of("docs/extend/testing.md")
+    exec(f"{graph.code}{unit_test.code}test_a_window_excludes_its_end()", {})
+
+
+def test_the_examples_of_the_page_show_their_outputs() -> None:
+    for block, shown in outputs_of(blocks_of("docs/extend/testing.md")).items():
+        assert fits(block.output, shown), block
 
 
 def test_every_name_is_there_shown_on_the_page_and_listed_in_the_docstring() -> None:

@@ -14,6 +14,7 @@ from streamweave_lab.runbooks.diagnosis import Cause
 
 DOCS = Path(__file__).parents[3] / "docs"
 PAGES = ["operate/deployment.md", "operate/systemd.md", "operate/kubernetes.md", "failures.md", "operate/upgrades.md"]
+PAGES += ["reference/services.md", "reference/formats.md", "reference/compatibility.md"]
 PARTS = ["Confirm", "Do", "It is over when"]
 
 
@@ -108,12 +109,5 @@ def test_every_procedure_has_a_row_and_says_how_to_confirm_it_what_to_do_and_how
 
 
 def test_the_page_on_runbooks_has_each_name():
-    assert [name for name in NOTEBOOK_OF if name not in PROCEDURES and name not in text_of("operate/runbooks.md")] == []
-
-
-@pytest.mark.parametrize("page", PAGES)
-def test_examples_run(page):
-    for example in re.findall(r"```python\n(.*?)```", text_of(page), re.DOTALL):
-        if example.startswith("refused = "):  # it needs a file and a node, with which test_refused_again.py runs it
-            continue
-        exec(compile(example, page, "exec"), {"__name__": "example"})
+    page = text_of("reference/runbooks.md")
+    assert [name for name in NOTEBOOK_OF if name not in PROCEDURES and name not in page] == []

@@ -32,8 +32,8 @@ def blocks(heading: str, language: str = "sh") -> list[str]:
 
 
 def command(heading: str, step: str = "Confirm") -> str:
-    """Return the first command in the text of a step."""
-    return part(heading).split(f"**{step}**")[1].split("`")[1]
+    """Return the first command of a step, from its text or from a block."""
+    return part(heading).split(f"**{step}**")[1].replace("```sh", "`").split("`")[1].strip()
 
 
 def type_in(stage: Stage, commands: str) -> str:

@@ -38,7 +38,7 @@ def test_a_bulk_sink_behind_a_keyed_node_gets_hundreds_of_rows_a_write_in_its_th
     assert rate_of(bulk_graph("a Reduce", "blocking"), 4, after=2, seconds=1) > 20 * 200
 
 
-# A sink that blocks each shard behind a Window gets less; see docs/explore/slow-graphs.md.
+# A sink that blocks each shard behind a Window gets less; see docs/reference/flow.md.
 CASES = [*product(BEFORE, ["blocking", "awaited"]), ("a Reduce", "blocking on each shard")]
 
 

@@ -18,7 +18,8 @@ with warnings.catch_warnings():
     import kubernetes_validate
 
 PAGE = "".join(
-    (Path(__file__).parents[3] / f"docs/operate/{name}.md").read_text() for name in ("systemd", "kubernetes")
+    (Path(__file__).parents[3] / f"docs/{name}.md").read_text()
+    for name in ("operate/systemd", "operate/kubernetes", "reference/services")
 )
 
 

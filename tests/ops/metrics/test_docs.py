@@ -11,7 +11,9 @@ from streamweave_lab.ops.metrics.series_limit import FOLDED, PORTS, VARIABLE
 from streamweave_lab.status.metrics import FAMILIES, Family
 from tests.messages import mentions
 
-PAGE = (Path(__file__).parents[3] / "docs/operate/metrics.md").read_text()
+REFERENCE = Path(__file__).parents[3] / "docs/reference"
+PAGE = (REFERENCE / "metrics.md").read_text()
+ALERTS = (REFERENCE / "alerts.md").read_text()
 RULES = (files("streamweave_lab.ops") / "alerts" / "streamweave.rules.yml").read_text()
 SUFFIX = {"counter": "_total", "info": "_info"}
 
@@ -29,7 +31,7 @@ def test_the_page_has_no_family_that_is_gone() -> None:
 
 
 def test_the_page_has_every_alert_and_no_other() -> None:
-    assert re.findall(r"^\| (Streamweave\w+) \|", PAGE, re.MULTILINE) == re.findall(r"- alert: (\w+)", RULES)
+    assert re.findall(r"^\| (Streamweave\w+) \|", ALERTS, re.MULTILINE) == re.findall(r"- alert: (\w+)", RULES)
 
 
 def test_the_page_has_the_limits_as_they_are() -> None:

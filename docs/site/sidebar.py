@@ -1,0 +1,47 @@
+"""The sidebar, made from the lists of links that readers also see on GitHub.
+
+Each bullet `- **Group:** [Label](page.md), …` under the README's heading "Documentation" is one group.
+"""
+
+import re
+
+from sphinx.application import Sphinx
+
+CHILDREN = {
+    "docs/extend/architecture": r"\]\(([\w/.]+/README)\.md\)",
+    "docs/reference/index": r"\]\(([\w-]+)\.md[#)]",
+    "docs/learn/course": r"\]\(([\w/.]+/teach/\w+)\.ipynb\)",
+    "docs/reference/runbooks": r"\]\(([\w/.]+/runbooks/\w+)\.ipynb\)",
+}
+"""The pages that have others below them, each with the pattern of its links to those."""
+
+
+def groups(readme: str) -> dict[str, list[str]]:
+    """Return the entries of each group, as `Label <page>`."""
+    section = readme.partition("\n## Documentation\n")[2]
+    found = {}
+    for caption, bullet in re.findall(r"^- \*\*(.+?):\*\*(.*(?:\n(?!- ).+)*)", section, re.MULTILINE):
+        links = re.findall(r"\[([^]]+)\]\(([\w/-]+)\.md\)", " ".join(bullet.replace("`", "").split()))
+        found[caption] = [f"{label} <{page}>" for label, page in links]
+    return found | {"Reference": ["docs/reference/index"]}
+
+
+def toctree(*lines: str) -> str:
+    """Return a table of contents that only the sidebar shows."""
+    return "\n".join(["\n```{toctree}", ":hidden:", *dict.fromkeys(lines), "```\n"])
+
+
+def add_contents(app: Sphinx, page: str, source: list[str]) -> None:
+    """Append to a page the list of the pages below it."""
+    if page == app.config.root_doc:
+        source[0] += "".join(toctree(f":caption: {name}", *entries) for name, entries in groups(source[0]).items())
+    elif page == "CONTRIBUTING":
+        source[0] += toctree(*sorted(name for name in app.env.found_docs if name.startswith("tests/")))
+    elif page in CHILDREN:
+        source[0] += toctree(*re.findall(CHILDREN[page], source[0]))
+
+
+def setup(app: Sphinx) -> dict[str, bool]:
+    """Called by Sphinx."""
+    app.connect("source-read", add_contents)
+    return {"parallel_read_safe": True}

@@ -1,0 +1,161 @@
+"""Take the pictures of the console's parts, on graphs that have something to show in them."""
+
+import json
+import secrets
+
+from tests.browser.cells import live, open_tab
+from tests.browser.test_single_widgets import wall_display
+from tests.manual.pictures.saving import open_notebook, run, save
+
+SHOP = """
+import asyncio, itertools, math, random, time
+import streamweave_lab as sw
+
+async def feed(share):
+    dice, start = random.Random(1), time.time()
+    for n in itertools.count():
+        at = start + n / 150 + math.sin(n / 500)
+        if n % 10 == 0:
+            await asyncio.sleep(at - time.time())
+        if dice.random() < share:
+            price = "1,5" if dice.random() < 0.002 else "9.5"
+            yield {"id": n, "at": at, "basket": str(n) * 1000, "price": price}
+
+async def score(row):
+    await asyncio.sleep(0.02)
+    return {"id": row["id"], "price": row["price"], "risk": random.random()}
+
+async def pay():
+    async for order in feed(0.96):
+        yield {"id": order["id"], "at": order["at"]}
+
+parse = sw.Map("parse_order", lambda row: {**row, "price": float(row["price"])})
+clean = sw.Part("clean", parse >> sw.Deduplicate("dedup_orders", "basket", within=math.inf))
+paid = sw.IntervalJoin("match_payment", on="id", within=(5, 5), flat=True)
+fraud = sw.Call("fraud_score", score, concurrency=32)
+risk = sw.Route("by_risk", high=sw.col("risk") > 0.98, review=sw.col("risk") > 0.9)
+valid, dead = sw.Filter("valid_payment", sw.col("id") > 0), sw.Count("dead_letters")
+sw.Graph(
+    "shop",
+    sw.Replay("orders", feed(1), time="at", lag=1) >> clean >> paid.left,
+    sw.Replay("payments", pay(), time="at", lag=1) >> valid >> paid.right,
+    valid >> sw.Window("per_10s", sw.count(), sw.Tumbling("10s")) >> sw.Latest("volume"),
+    paid >> fraud >> risk, paid.left_only >> sw.Count("unpaid"),
+    risk["high"] >> sw.Count("alerts"), risk["review"] >> sw.Count("review_queue"), risk.rest >> sw.Count("archive"),
+    parse.error >> dead, fraud.error >> dead,
+).start()
+"""
+
+PLANT = """
+import asyncio
+import streamweave_lab as sw
+from streamweave_lab.examples import LiveFeed
+
+feed = LiveFeed()
+
+async def price(row):
+    await asyncio.sleep(0.1)
+    return row
+
+graph = sw.Graph(
+    "plant",
+    sw.connectors.SSE("feed", feed.url, time="at", lag=1)
+    >> sw.Filter("running", sw.col("kw") > sw.setting("least_kw", 0.0, ge=0, le=10))
+    >> sw.Call("price", price)
+    >> sw.Window("means", {"kw": sw.mean("kw")}, sw.Tumbling("2s"), key="machine")
+    >> sw.connectors.SQLiteTable("table", "power.db", "power"),
+)
+run = graph.start(store="plant.db")
+await asyncio.sleep(5)
+await run.suspend()
+graph.start(store="plant.db", resume=True, checkpoint_every=10)
+"""
+PLANT_TABS = ("Ports", "Backpressure", "Progress", "Checkpoints", "Servers", "Events", "Runs", "Settings")
+
+ON_WORKERS = """
+import streamweave_lab as sw
+from streamweave_lab.examples.sensors import sensor_readings
+
+rows = sw.Replay("rows", sensor_readings(), time="at", zone="UTC", lag="2min", speed=600)
+counts = sw.Window("counts", sw.count(), sw.Tumbling("5min"), key="temp")
+sw.Graph("sensors", rows >> counts >> sw.Count("out")).start(workers=2, shards=4, store="shards.db")
+"""
+
+SERVICES = """
+import asyncio, json
+import streamweave_lab as sw
+from streamweave_lab.examples.sensors import sensor_readings
+
+urls = []
+for name, seconds in {"berlin": 0.001, "lisbon": 0.2, "oslo": 0.001}.items():
+    async def check(row, seconds=seconds):
+        await asyncio.sleep(seconds)
+        return row
+
+    rows = sw.Replay("rows", sensor_readings(), time="at", zone="UTC", lag="2min", speed=600)
+    counts = sw.Window("counts", sw.count(), sw.Tumbling("5min"), key="sensor")
+    run = sw.Graph(name, rows >> sw.Call("check", check, concurrency=4) >> counts >> sw.Count("out")).start()
+    urls.append(run.serve(port=0, token_file="token").url)
+print(json.dumps(urls))
+"""
+
+
+def _started(lab, code):
+    book = open_notebook(lab, [code])
+    run(book, 0)
+    return book, live(book)
+
+
+def _save_tabs(console, tabs):
+    for tab in tabs:
+        sheet = open_tab(console, tab)
+        console.page.wait_for_timeout(3000)  # a tab asks the kernel for its contents when it opens
+        save(f"tab-{tab.lower()}", sheet.locator(".."))
+
+
+def shop(lab):
+    """A shop whose state grows without end, once the run has found that."""
+    book, console = _started(lab, SHOP)
+    console.locator(".sw-node[data-name='dedup_orders'][data-trouble]").wait_for(timeout=300_000)
+    save("console", console, down_to=console.locator(".sw-graph"))
+    _save_tabs(console, ("Nodes", "Charts"))
+    console.locator(".sw-node[data-name='fraud_score']").click()
+    console.locator(".sw-drawer-items tbody tr").nth(5).wait_for()
+    save("drawer", console.locator(".sw-drawer"))
+    book.page.locator(".sw-lab-light").click()
+    book.page.wait_for_timeout(11_000)  # the panel's rate is a mean over 10 s
+    save("side-panel", book.page.locator(".sw-lab-panel"), down_to=book.page.locator(".sw-lab-run").last)
+    book.shut_down()
+
+
+def plant(lab):
+    """A resumed run with a server, a store and a slow step."""
+    book, console = _started(lab, PLANT)
+    book.page.wait_for_timeout(30_000)  # for some checkpoints
+    _save_tabs(console, PLANT_TABS)
+    book.shut_down()
+
+
+def on_workers(lab):
+    book, console = _started(lab, ON_WORKERS)
+    book.page.wait_for_timeout(10_000)  # until all shards have a rate
+    _save_tabs(console, ("Shards",))
+    book.shut_down()
+
+
+def wall(lab):
+    (lab.root / "token").write_text(secrets.token_urlsafe(32))
+    book = open_notebook(lab, [SERVICES])
+    run(book, 0)
+    with wall_display(lab, json.loads(book.text(0)), lab.root / "token") as page:
+        page.wait_for_timeout(30_000)  # the lines need a past
+        save("wall", page.locator(".widget-gridbox"))
+    book.shut_down()
+
+
+SCENES = {
+    ("console", "tab-nodes", "tab-charts", "drawer", "side-panel"): shop,
+    tuple(f"tab-{tab.lower()}" for tab in PLANT_TABS): plant,
+    ("tab-shards",): on_workers,
+    ("wall",): wall,
+}
