@@ -23,8 +23,7 @@ from streamweave_lab.extras import MODULES, needing
 {SPEC} Leave the name out if there is only one graph.
 
 The folder gets app.py, your own modules, the data that the graph reads, pinned requirements, a configuration file and a
-Dockerfile. It gets no secret. A warning names each statement, file and variable that stays behind. To install the
-bundle by hand, run `pip install -r requirements.txt` in its folder.
+Dockerfile. It gets no secret. A warning names each statement, file and variable that stays behind.
 
 A second call keeps the files that you have edited. If there is new content for such a file, it is written to NAME.new.
 
