@@ -24,7 +24,6 @@ extensions = [
 ]
 
 nb_execution_mode = "off"  # the notebooks are saved with their outputs, which nbval checks
-nb_mime_priority_overrides = [("dummy", "text/plain", 0)]  # for a build that only looks for warnings
 suppress_warnings = ["mystnb.unknown_mime_type"]  # a graph is saved as Mermaid text too; the site shows its picture
 myst_enable_extensions = ["html_image"]
 myst_heading_anchors = 4  # anchors as on GitHub

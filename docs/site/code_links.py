@@ -11,7 +11,7 @@ from sphinx import addnodes
 from sphinx.application import Sphinx
 
 VARIABLES = {"run": "LocalRun", "graph": "Graph"}
-"""What texts mean by `run.drain()`."""
+"""The class of each variable that the manual uses, so `run.drain()` links to `LocalRun.drain`."""
 
 
 def add_links(app: Sphinx, page: nodes.document) -> None:

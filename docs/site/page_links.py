@@ -9,7 +9,7 @@ from sphinx.transforms import SphinxTransform
 
 
 class Anchors(SphinxTransform):
-    """Let links lead to an `<a id="…">` as they do to a heading."""
+    """Register each `<a id="…">` as a link target."""
 
     default_priority = 800  # before MyST resolves the links within a page
 
@@ -22,7 +22,7 @@ class Anchors(SphinxTransform):
 
 
 def link_outputs_to_pages(_: Sphinx, __: str, ___: str, context: dict[str, Any], page: nodes.document | None) -> None:
-    """Let a link in a cell's saved output lead to the page of the notebook that it names."""
+    """Change links in saved cell outputs from `.ipynb` to `.html`."""
     if page is not None:
         context["body"] = re.sub(r'href="(\w+)\.ipynb"', r'href="\1.html"', context["body"])
 

@@ -27,7 +27,7 @@ class Names(SphinxDirective):
     has_content = True
 
     def run(self) -> list[nodes.Node]:
-        """Let autodoc describe each of them."""
+        """Run autodoc on each listed name."""
         paths = [path for word in " ".join(self.content).split() for path in meant_by(word)]
         lines = [line for path in paths for line in directive_for(path)]
         self.env.temp_data["page"] = self.state

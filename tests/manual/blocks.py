@@ -3,7 +3,6 @@
 import ast
 import re
 import sys
-import tempfile
 from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
@@ -18,7 +17,7 @@ from tests.manual.cells import run_cell, stopping_runs
 
 ROOT = Path(__file__).parents[2]
 BLOCK = re.compile(
-    r"(?P<source>^(?P<indent> *)```(?P<language>python|py)\n(?P<code>.*?)^(?P=indent)```)"
+    r"(?P<source>^(?P<indent> *)```(?P<language>python3?|py|pycon|ipython3?)\n(?P<code>.*?)^(?P=indent)```)"
     r"(\s+```output\n(?P<output>.*?)^(?P=indent)```)?"
     r"(?=\s+!\[[^]]*\]\((?P<picture>[^)]+)\)|)",
     re.DOTALL | re.MULTILINE,
@@ -35,7 +34,7 @@ class Block(NamedTuple):
     is_excerpt: bool
     """Whether it is marked `py`, which says that it does not run as it stands."""
     output: str
-    """What the page says that it shows."""
+    """The text of the `output` block below it."""
     picture: str | None
     """The path of a picture right below it, which shows the value of its last line."""
 
@@ -51,13 +50,11 @@ class Block(NamedTuple):
         words = {getattr(node, "attr", None) or getattr(node, "id", None) for node in ast.walk(ast.parse(self.code))}
         return not words.isdisjoint({"Graph", *_MAKERS[1:]})
 
-    def with_those_before(self):
-        """Return the blocks to run for this one, from the last that imports the package anew."""
+    def prerequisites(self):
+        """Return the blocks that must run first. An excerpt or a recipe stands alone."""
         if self.is_excerpt or self.page.endswith("recipes.md"):
-            return [self]
-        blocks = [each for each in blocks_of(self.page)[: self.number] if not each.is_excerpt]
-        first = max((n for n, each in enumerate(blocks) if "import streamweave_lab as sw" in each.code), default=0)
-        return blocks[first:]
+            return []
+        return [each for each in blocks_of(self.page)[: self.number - 1] if not each.is_excerpt]
 
 
 def blocks_of(page):
@@ -79,9 +76,8 @@ class _BuiltError(BaseException):
 def build(block, wanted, names, replacements):
     """Run a block until it has built its graph number `wanted`, from 0, and return that; None if it has no more.
 
-    `names` gets the variables of the block. `replacements` are made in its text. Its temporary folders stay.
+    `names` gets the variables of the block. `replacements` are made in its text.
     """
-    *before, _ = block.with_those_before()
     names["sw"] = sw
     code = block.code
     for old, new in replacements.items():
@@ -90,7 +86,7 @@ def build(block, wanted, names, replacements):
 
     async def run_cells():
         async with stopping_runs():
-            for each in before:
+            for each in block.prerequisites():
                 await run_cell(each.code, each.file, names)
             try:
                 with _ending_at_graph(wanted):
@@ -99,7 +95,7 @@ def build(block, wanted, names, replacements):
                 return built.args[0]
         return None
 
-    with _lasting_folders(), _without_checks():
+    with _without_checks():
         return run_virtual(run_cells())
 
 
@@ -127,27 +123,4 @@ def _without_checks():
     with pytest.MonkeyPatch.context() as monkeypatch:
         for name in ("check_source", "check_destination", "check_store"):
             monkeypatch.setattr(sw.testing, name, lambda *_, **__: None)
-        yield
-
-
-@contextmanager
-def _lasting_folders():
-    numbers = count()
-
-    class Folder:
-        def __init__(self, *_, **__):
-            self.name = str(Path(f"folder{next(numbers)}").resolve())
-            Path(self.name).mkdir()
-
-        def __enter__(self):
-            return self.name
-
-        def cleanup(self, *_):
-            pass
-
-        __exit__ = cleanup
-
-    with pytest.MonkeyPatch.context() as monkeypatch:
-        monkeypatch.setattr(tempfile, "TemporaryDirectory", Folder)
-        monkeypatch.setattr(tempfile, "mkdtemp", lambda *_, **__: Folder().name)
         yield

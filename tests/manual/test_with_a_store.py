@@ -153,7 +153,7 @@ def check(block, number, request):
         assert resumed == whole
         assert before + after == total
         # A step takes a good item along with a refused one, which may be the last of a very short input.
-        assert first <= before <= first + whole.refused.total()
+        assert first <= before <= first + has_bad_item
         results.append(whole)
     clean, spoilt = results
     assert any(clean.outputs.values())

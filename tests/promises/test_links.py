@@ -11,6 +11,10 @@ ROOT = Path(__file__).parents[2]
 LINKS = Path(__file__).with_name("links.txt").read_text(encoding="utf-8").split()
 
 
+def heading_anchors(text: str) -> set[str]:
+    return {re.sub(r"[^\w\- ]", "", each.lower()).replace(" ", "-") for each in re.findall(r"(?m)^#+ (.*)", text)}
+
+
 def leads_somewhere(link: str, folder: Path) -> bool:
     name, _, anchor = link.partition("#")
     page = folder / name
@@ -19,8 +23,7 @@ def leads_somewhere(link: str, folder: Path) -> bool:
     text = re.sub(r"```.*?```", "", page.read_text(encoding="utf-8"), flags=re.DOTALL)
     if moved := re.match(r"Moved to \[.*?\]\((.*?)\)", text):
         return leads_somewhere(f"{moved[1]}#{anchor}", page.parent)
-    headings = [re.sub(r"[^\w\- ]", "", each.lower()).replace(" ", "-") for each in re.findall(r"(?m)^#+ (.*)", text)]
-    return anchor in ["", *headings, *re.findall(r'<a id="([^"]+)"></a>', text)]
+    return anchor in ["", *heading_anchors(text), *re.findall(r'<a id="([^"]+)"></a>', text)]
 
 
 def test_every_old_link_leads_to_its_page_and_anchor() -> None:

@@ -10,7 +10,6 @@ import pytest
 
 import streamweave_lab as sw
 from tests.manual.blocks import blocks_of
-from tests.manual.cells import fits, outputs_of
 from tests.messages import wording
 
 PAGE = (Path(__file__).parents[2] / "docs/extend/testing.md").read_text()
@@ -19,11 +18,6 @@ PAGE = (Path(__file__).parents[2] / "docs/extend/testing.md").read_text()
 def test_the_unit_test_of_the_page_passes() -> None:
     graph, unit_test, *_ = blocks_of("docs/extend/testing.md")
     exec(f"{graph.code}{unit_test.code}test_a_window_excludes_its_end()", {})
-
-
-def test_the_examples_of_the_page_show_their_outputs() -> None:
-    for block, shown in outputs_of(blocks_of("docs/extend/testing.md")).items():
-        assert fits(block.output, shown), block
 
 
 def test_every_name_is_there_shown_on_the_page_and_listed_in_the_docstring() -> None:

@@ -11,6 +11,7 @@ from streamweave_lab.cli.main import main
 from streamweave_lab.ops.deploy.alerts import PROCEDURES
 from streamweave_lab.runbooks.catalog import NOTEBOOK_OF
 from streamweave_lab.runbooks.diagnosis import Cause
+from tests.promises.test_links import heading_anchors
 
 DOCS = Path(__file__).parents[3] / "docs"
 PAGES = ["operate/deployment.md", "operate/systemd.md", "operate/kubernetes.md", "failures.md", "operate/upgrades.md"]
@@ -33,8 +34,7 @@ def commands(page):
 
 
 def anchors(page):
-    headings = re.findall(r"^#+ (.*)$", text_of(page), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+    return heading_anchors(text_of(page))
 
 
 @pytest.mark.parametrize(("page", "line"), [(page, line) for page in PAGES for line in commands(page)])
