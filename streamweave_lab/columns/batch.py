@@ -8,12 +8,20 @@ it, and gets ordinary rows. `NeedsRows` tells the engine to give the node this b
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
+from functools import partial
+from operator import attrgetter, itemgetter
 from typing import Any, overload
 
 import numpy as np
+import pyarrow as pa
 
+from streamweave_lab.columns.arrays import plain_array
 from streamweave_lab.columns.vector import Array, KnownLabels, Vector, vector_of
-from streamweave_lab.graph.on_columns import InColumns, NeedsRows
+from streamweave_lab.graph.items.dict_rows import as_dicts
+from streamweave_lab.graph.on_columns import AllNeedRows, InColumns, NeedsRows
+
+Cells = dict[str, list[Any]]
+"""The Python values of some rows, by field."""
 
 BLOCK_ROWS = 8192
 """A good number of rows for a Block: fixed costs are small then, and a column is converted within a millisecond."""
@@ -28,21 +36,30 @@ class Block:
     - `rows(indexes)` returns some rows exactly as the source would have given them without columns. The indexes are a
       range or a list, ascending.
 
+    In the place of `rows` it may give `cells(names, indexes)`, which returns the values of some fields of those rows.
     `names` are all fields of the rows, if they are known without making a row.
     """
 
-    with_one_zone: Collection[str] = ()
-    """The fields whose datetimes are known to have the same zone in all rows. In a text file, each has its own."""
+    has_dicts = True
+    """False if the rows are objects of a class."""
+    has_one_zone = True
+    """Whether the times of a column all have the zone of its Arrow type. In a text file, each has its own."""
+    settled: Collection[str] = ()
+    """The fields whose times have a fixed offset in the hour that the clocks repeat."""
+    depth = 0
+    """How many calculations must be repeated, one inside the other, to make its Python values."""
 
     def __init__(
         self,
         length: int,
         column: Callable[[str], Any | None],
-        rows: Callable[[Sequence[int]], list[Any]],
+        rows: Callable[[Sequence[int]], list[Any]] | None = None,
         names: Collection[str] | None = None,
+        cells: Callable[[Collection[str], Sequence[int]], Cells] | None = None,
     ) -> None:
         self.length = length
-        self.rows = rows
+        self.rows = rows or partial(_rows_of_cells, cells, names)
+        self.cells = cells or partial(_cells_of_rows, rows)
         self.names = names
         self._column = column
         self._vector_or_reason: dict[str, Vector | str] = {}
@@ -56,10 +73,35 @@ class Block:
         """Return a whole column. Raises: NeedsRows."""
         return cached_vector(self._vector_or_reason, name, self._make_vector)
 
+    def array(self, name: str, places: slice | Array) -> Any:
+        """Return some rows of a column as `Columns.array` does. Raises: NeedsRows."""
+        return plain_array(self._existing_column(name), places)
+
     def _make_vector(self, name: str) -> Vector:
+        vector = vector_of(name, self._existing_column(name), self.known_labels)
+        return vector if self.has_one_zone else vector._replace(zone=None)
+
+    def _existing_column(self, name: str) -> Any:
         if (column := self._column(name)) is None:
             raise NeedsRows(f"the table has no column {name!r}")
-        return vector_of(name, column, self.known_labels)
+        return column
+
+
+def _rows_of_cells(cells: Any, names: Any, indexes: Sequence[int]) -> list[Any]:
+    return as_dicts(cells(names, indexes), len(indexes))
+
+
+def _cells_of_rows(make_rows: Any, names: Collection[str], indexes: Sequence[int]) -> Cells:
+    rows = make_rows(indexes)
+    getter: Any = itemgetter if type(rows[0]) is dict else attrgetter
+    return {name: list(map(getter(name), rows)) for name in names}
+
+
+def places_of(indexes: Sequence[int] | Array) -> slice | Array:
+    """Return indexes in the form that selects from an array most quickly: a slice if they are consecutive."""
+    if isinstance(indexes, range) and indexes.step == 1 and len(indexes):
+        return slice(indexes.start, indexes.stop)
+    return np.asarray(indexes, int)
 
 
 def cached_vector(cache: dict[str, Vector | str], name: str, make: Callable[[str], Vector]) -> Vector:
@@ -110,19 +152,55 @@ class Columns(InColumns, Sequence[Any]):
     def tolist(self) -> list[Any]:
         """Return the rows. Each call returns the same list, so that branches of a graph share their items."""
         if self._rows is None:
-            indexes = self._indexes
-            if not len(indexes):
-                self._rows = []
-            elif isinstance(indexes, range) and indexes.step == 1:
-                self._rows = self.block.rows(indexes)
-            else:  # the block wants ascending indexes without repeats
-                distinct, positions = np.unique(np.asarray(indexes), return_inverse=True)
-                distinct_rows = self.block.rows(distinct.tolist())
-                self._rows = list(map(distinct_rows.__getitem__, positions.tolist()))
+            distinct, arrange = self._ascending()
+            self._rows = arrange(self.block.rows(distinct)) if distinct else []
         return self._rows
 
-    def at(self, indexes: Array) -> Columns:
+    def cells(self, names: Collection[str]) -> Cells:
+        """Return the values that the rows have in some of their fields, without making the others."""
+        distinct, arrange = self._ascending()
+        if not distinct:
+            return {name: [] for name in names}
+        return {name: arrange(values) for name, values in self.block.cells(names, distinct).items()}
+
+    def _ascending(self) -> tuple[Sequence[int], Callable[[list[Any]], list[Any]]]:
+        """Return the indexes as a Block wants them, and the function that puts its answers into this batch's order."""
+        indexes = self._indexes
+        if isinstance(indexes, range) and indexes.step == 1:
+            return indexes, lambda values: values
+        indexes = np.asarray(indexes)
+        if (indexes[1:] > indexes[:-1]).all():
+            return indexes.tolist(), lambda values: values
+        distinct, positions = np.unique(indexes, return_inverse=True)
+        order = positions.tolist()
+        return distinct.tolist(), lambda values: list(map(values.__getitem__, order))
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of all fields. Raises: NeedsRows."""
+        if self.block.names is None:
+            raise NeedsRows("files that overlap in time have different columns")
+        return tuple(self.block.names)
+
+    def array(self, name: str) -> Any:
+        """Return a field as an Arrow array with the values of the rows, with their NaN and their zone.
+
+        Its type is plain, as `arrays.py` describes, if such a type holds the values. It may share the source's memory.
+        Raises: NeedsRows.
+        """
+        return self.block.array(name, self.places)
+
+    def table(self, names: Sequence[str] | None = None) -> Any:
+        """Return the `array` of these fields, or of all, as an Arrow record batch. Raises: NeedsRows."""
+        names = self.names if names is None else names
+        if not self.block.has_dicts or set(map(type, names)) != {str}:
+            raise AllNeedRows("its items are not dicts with texts as keys")
+        return pa.RecordBatch.from_arrays([self.array(name) for name in names], names=list(names))
+
+    def at(self, indexes: slice | Array) -> Columns:
         """Return the rows with these indexes, which count from the first row of this batch."""
+        if isinstance(indexes, slice):
+            return self[indexes]
         selected = self._indexes
         if not isinstance(selected, range):
             return Columns(self.block, selected[indexes])
@@ -136,7 +214,4 @@ class Columns(InColumns, Sequence[Any]):
     @property
     def places(self) -> slice | Array:
         """The indexes of these rows in their Block, for indexing NumPy arrays: a slice if they are consecutive."""
-        selected = self._indexes
-        if isinstance(selected, range) and selected.step == 1 and len(selected):
-            return slice(selected[0], selected[0] + len(selected))
-        return np.asarray(selected, int)
+        return places_of(self._indexes)

@@ -1,103 +1,124 @@
-"""The output of the nodes Assign, Select and Lookup for a batch that is held as columns.
+"""The output of nodes that add, drop or rename the fields of a batch that is held as columns.
 
-These nodes add, drop or rename fields. Their output is a `DerivedBlock`, which copies nothing. It refers to the input
-batch, and can give its contents in two forms, each made only on demand:
-
-- one column, as a `Vector` (a NumPy array with a mask of missing values), for a later node that works on columns;
-- ordinary rows, for any other node. For these it makes the input rows, and applies the node's own function for rows.
-
-`NeedsRows` tells the engine that columns cannot give the exact result, so that it hands the batch over as rows.
+That output is a `DerivedBlock`, which copies nothing. For each field it knows the batch that has its values: that of
+the source, or a `VectorBlock` that a node has calculated. It never refers to another DerivedBlock, so a long chain of
+nodes needs no deep calls, and rows are made of only the fields that are left.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from datetime import date
 from functools import partial
-from typing import Any, NoReturn
+from types import NoneType
+from typing import Any, NamedTuple
 
 import numpy as np
 
-from streamweave_lab.columns.batch import Block, Columns
+from streamweave_lab.columns.arrays import array_of, without_nan
+from streamweave_lab.columns.batch import Block, Cells, Columns, places_of
 from streamweave_lab.columns.evaluation import values_of
-from streamweave_lab.columns.vector import Vector
+from streamweave_lab.columns.vector import Array, Vector
 from streamweave_lab.graph.fields.expressions import Expression
-from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.graph.items.dict_rows import as_dicts
+from streamweave_lab.graph.items.item_fields import fields_or_none
+from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
+from streamweave_lab.graph.values.equality import disambiguate_time
 from streamweave_lab.graph.values.missing import is_missing
 
-NewRow = Callable[[Any], Any]
-"""Turns one input row into a new output row."""
-ConvertRows = Callable[[list[Any], Sequence[int]], list[Any]]
-"""Turns input rows into output rows. It also gets their indexes in the batch, by which Lookup finds their matches."""
-ColumnFactory = Callable[[], Vector]
+_DEEPEST = 30
+"""Python's times are calculated from those of the step before. A longer chain of such steps needs rows."""
+
+
+class NewColumn(NamedTuple):
+    """A column that a node adds. Both forms are made on demand."""
+
+    vector: Callable[[], Vector]
+    cells: Callable[[Sequence[int]], list[Any]]
+    """Returns the Python values of the rows with these indexes."""
+
+    @classmethod
+    def of(cls, vector: Vector) -> NewColumn:
+        """Return the column for a Vector of numbers or labels."""
+        return cls(lambda: vector, lambda indexes: vector.at(places_of(indexes)).tolist())
+
+
+class VectorBlock(Block):
+    """A table of new columns."""
+
+    def __init__(self, length: int, columns: Mapping[str, NewColumn]) -> None:
+        super().__init__(length, lambda _: None, names=tuple(columns), cells=partial(_new_cells, columns))
+        self._columns = columns
+
+    def _make_vector(self, name: str) -> Vector:
+        return self._columns[name].vector() if name in self._columns else super()._make_vector(name)
+
+    def array(self, name: str, places: slice | Array) -> Any:
+        """Return some rows of a column as an Arrow array. Raises: NeedsRows."""
+        return array_of(name, self.vector(name).at(places))
+
+
+class Field(NamedTuple):
+    """Where the values of a field are."""
+
+    columns: Columns
+    name: str
+    is_read: bool = False
+    """Whether a node has read it by name, which turns every kind of missing value into None."""
+    is_settled: bool = False
+    """Whether an expression has given its times a fixed offset in the hour that the clocks repeat."""
 
 
 class DerivedBlock(Block):
-    """A table with the fields `names`, and one row for each row of the input batch `parent`.
+    """A table of these fields, in this order. All their batches have `length` rows."""
 
-    `column_factories` makes the new columns. Any other column is the parent's. A Block holds the data, and a `Columns`
-    is a batch that selects some or all rows of a Block.
-    """
-
-    def __init__(
-        self,
-        parent: Columns,
-        names: Collection[str],
-        column_factories: Mapping[str, ColumnFactory],
-        convert_rows: ConvertRows,
-    ) -> None:
-        super().__init__(
-            length=len(parent),
-            column=_refuse_arrow_array,
-            rows=partial(_output_rows, parent, convert_rows),
-            names=tuple(names),
-        )
-        self.with_one_zone = parent.block.with_one_zone - column_factories.keys()
-        self._parent = parent
-        self._column_factories = column_factories
+    def __init__(self, length: int, fields: Mapping[str, Field]) -> None:
+        super().__init__(length, lambda _: None, names=tuple(fields), cells=partial(_cells, fields))
+        self.fields = fields
+        self.settled = [name for name, field in fields.items() if field.is_settled]
 
     def _make_vector(self, name: str) -> Vector:
-        """Return a whole column. Raises: NeedsRows."""
-        if name not in (self.names or ()):  # only other Blocks may have None
-            raise NeedsRows(f"the table has no column {name!r}")
-        if name in self._column_factories:
-            return self._column_factories[name]()
-        return self._parent.vector(name)
+        field = _field(self.fields, name)
+        return field.columns.vector(field.name)
+
+    def array(self, name: str, places: slice | Array) -> Any:
+        """Return some rows of a column as an Arrow array. Raises: NeedsRows."""
+        field = _field(self.fields, name)
+        array = field.columns.at(places).array(field.name)
+        return without_nan(array) if field.is_read else array
 
 
-def names_in(columns: Columns) -> Collection[str]:
-    """Return the names of all fields that the rows have. Raises: NeedsRows."""
-    if columns.block.names is None:  # the batch was merged from files with different fields
-        raise NeedsRows("files that overlap in time have different columns")
-    return columns.block.names
+def fields_of(columns: Columns) -> dict[str, Field]:
+    """Return all fields of a batch. Raises: NeedsRows."""
+    block = columns.block
+    if not isinstance(block, DerivedBlock):
+        names = columns.names if block.has_dicts else fields_or_none(columns[0]) or ()
+        return {name: Field(columns, name, is_settled=name in block.settled) for name in names}
+    if isinstance(places := columns.places, slice) and len(columns) == block.length:
+        return dict(block.fields)
+    narrowed = {each: each.at(places) for each in {field.columns for field in block.fields.values()}}
+    return {name: Field(narrowed[field.columns], *field[1:]) for name, field in block.fields.items()}
 
 
-def assigned(columns: Columns, expressions: Mapping[str, Expression], new_row: NewRow) -> Columns:
-    """Return the output of Assign: the batch with one more field for each expression. Raises: NeedsRows.
+def with_columns(columns: Columns, new: Mapping[str, NewColumn]) -> Columns:
+    """Return a batch with further columns. One that it has already is replaced in its place. Raises: NeedsRows."""
+    added = Columns(VectorBlock(len(columns), new))
+    return Columns(DerivedBlock(len(columns), fields_of(columns) | fields_of(added)))
 
-    An expression may use the fields assigned before it, as in `{"net": col("gross") / 1.2, "half": col("net") / 2}`.
-    So each is calculated on an intermediate batch that has those. `new_row` assigns all fields of a row at once.
-    """
-    names = dict.fromkeys(names_in(columns))  # an ordered set
-    factories: dict[str, ColumnFactory] = {}
-    convert_rows: ConvertRows = partial(_convert_each, new_row)
-    last_name = list(expressions)[-1]
-    batch_so_far = columns
+
+def assigned(columns: Columns, expressions: Mapping[str, Expression]) -> Columns:
+    """Return the output of Assign. An expression may use the fields that are assigned before it. Raises: NeedsRows."""
+    fields = fields_of(columns)
     for name, expression in expressions.items():
-        # New dicts, because the intermediate batches must keep the old ones.
-        factories = factories | {name: _expression_factory(expression, batch_so_far)}
-        names = names | {name: None}
-        # `symbol` is the expression's outermost operation. The rows must have floats where the column has them.
-        if expression.symbol == "fill_null" and factories[name]().kind == "float":
-            convert_rows = partial(_convert_with_float_field, convert_rows, name)
-        block = DerivedBlock(columns, names, factories, convert_rows if name == last_name else _refuse_rows)
-        batch_so_far = Columns(block)
-    return batch_so_far
+        fields[name] = _calculated(name, expression, fields, len(columns))
+    return Columns(DerivedBlock(len(columns), fields))
 
 
-def selected(columns: Columns, sources: Mapping[str, str], new_row: NewRow) -> Columns:
+def selected(columns: Columns, sources: Mapping[str, str]) -> Columns:
     """Return the output of Select. `sources` maps each output field to an input field. Raises: NeedsRows."""
-    factories = {name: _field_factory(field, columns) for name, field in sources.items()}
-    return Columns(DerivedBlock(columns, sources.keys(), factories, partial(_convert_each, new_row)))
+    fields = fields_of(columns)
+    chosen = {name: _field(fields, source)._replace(is_read=True) for name, source in sources.items()}
+    return Columns(DerivedBlock(len(columns), chosen))
 
 
 def all_missing(length: int) -> Vector:
@@ -105,57 +126,62 @@ def all_missing(length: int) -> Vector:
     return Vector("float", values=np.zeros(length), missing=np.ones(length, bool))
 
 
-def _expression_factory(expression: Expression, columns: Columns) -> ColumnFactory:
-    """Return the factory of an expression's column. It is lazy only for fields and constants: they cannot fail."""
-    if expression.symbol == "field":  # such as col("temp")
-        return _field_factory(expression.operands[0], columns)
-    if expression.symbol == "value":  # a constant
-        if is_missing(expression.operands[0]):
-            return partial(all_missing, len(columns))
-        return partial(values_of, expression, columns)
-    # Calculate now: a row for which it fails must leave by the port `error` of this node, not by that of a later one.
-    vector = values_of(expression, columns)
-    return lambda: vector
+def _field(fields: Mapping[str, Field], name: str) -> Field:
+    if name not in fields:
+        raise NeedsRows(f"the table has no column {name!r}")
+    return fields[name]
 
 
-def _field_factory(field: str, columns: Columns) -> ColumnFactory:
-    if field not in names_in(columns):
-        raise NeedsRows(f"the table has no column {field!r}")
-    return partial(columns.vector, field)
+def _calculated(name: str, expression: Expression, fields: Mapping[str, Field], length: int) -> Field:
+    if expression.symbol == "field":
+        return _field(fields, expression.operands[0])._replace(is_read=True, is_settled=True)
+    read = {each: _field(fields, each) for each in expression.fields}
+    operands = Columns(DerivedBlock(length, read))
+    by_rows = partial(_by_rows, expression, operands)
+    depth = 0
+    if expression.symbol == "value":  # it cannot fail, so it can wait
+        constant = expression.operands[0]
+        make = partial(all_missing, length) if is_missing(constant) else partial(values_of, expression, operands)
+        column = NewColumn(make, by_rows)
+    else:  # a row for which it fails must leave by the port `error` of this node, not by that of a later one
+        vector = values_of(expression, operands)
+        column = NewColumn.of(vector)
+        if vector.kind in ("instant", "local time"):  # a Vector lacks their class
+            column = column._replace(cells=by_rows)
+            depth = 1 + max((each.columns.block.depth for each in read.values()), default=0)
+    if depth > _DEEPEST:
+        raise AllNeedRows(f"more than {_DEEPEST} steps in a row calculate the times in {name!r}")
+    block = VectorBlock(length, {name: column})
+    block.depth = depth
+    return Field(Columns(block), name, is_settled=depth > 0)
 
 
-def _output_rows(parent: Columns, convert_rows: ConvertRows, indexes: Sequence[int]) -> list[Any]:
-    """Return the rows of a DerivedBlock at these indexes, which are ascending and have no repeats."""
-    if len(indexes) == len(parent):
-        inputs = parent  # it caches its rows, which another branch of the graph may have made already
-    elif isinstance(indexes, range):
-        inputs = parent[indexes.start : indexes.stop]
-    else:
-        inputs = parent.at(np.asarray(indexes, int))
-    return convert_rows(inputs.tolist(), indexes)
+def _by_rows(expression: Expression, operands: Columns, indexes: Sequence[int]) -> list[Any]:
+    return list(map(expression.function, as_dicts(operands.block.cells(operands.names, indexes), len(indexes))))
 
 
-def _convert_each(new_row: NewRow, rows: list[Any], _indexes: Sequence[int]) -> list[Any]:
-    return list(map(new_row, rows))
+def _new_cells(columns: Mapping[str, NewColumn], names: Collection[str], indexes: Sequence[int]) -> Cells:
+    return {name: columns[name].cells(indexes) for name in names}
 
 
-def _convert_with_float_field(convert: ConvertRows, name: str, rows: list[Any], indexes: Sequence[int]) -> list[Any]:
-    """Convert rows, and turn an int in the field `name` into a float.
-
-    `fill_null(0)` puts an int into a column of floats, and a sink would take the column's type from such a first row.
-    """
-    output_rows = convert(rows, indexes)
-    for row in output_rows:
-        if type(row[name]) is int:
-            row[name] = float(row[name])
-    return output_rows
+def _cells(fields: Mapping[str, Field], names: Collection[str], indexes: Sequence[int]) -> Cells:
+    wanted = {name: fields[name] for name in names}
+    names_by_batch: dict[Columns, set[str]] = {}
+    for field in wanted.values():
+        names_by_batch.setdefault(field.columns, set()).add(field.name)
+    places = places_of(indexes)
+    found = {columns: columns.at(places).cells(its_names) for columns, its_names in names_by_batch.items()}
+    return {name: _as_read(field, found[field.columns][field.name]) for name, field in wanted.items()}
 
 
-def _refuse_rows(_rows: list[Any], _indexes: Sequence[int]) -> NoReturn:
-    """Stand in for the rows of an intermediate batch of Assign: there is no function that assigns only some fields."""
-    raise NeedsRows("an expression needs the rows of the columns that are assigned before it")
-
-
-def _refuse_arrow_array(name: str) -> NoReturn:
-    """Stand in for the function that gives a Block's raw Arrow arrays. A DerivedBlock has only Vectors."""
-    raise NeedsRows(f"{name!r} is needed as an Arrow array after its table has got other columns")
+def _as_read(field: Field, values: list[Any]) -> list[Any]:
+    """Return values as `field_reader` gives them, if a node has read their field."""
+    if not field.is_read:
+        return values
+    kinds = set(map(type, values)) - {NoneType, bool, int, str, date}
+    if kinds == {float}:
+        return [each if each == each else None for each in values]
+    if not kinds:
+        return values
+    values = [None if is_missing(each) else each for each in values]
+    return list(map(disambiguate_time, values)) if field.is_settled else values

@@ -171,7 +171,8 @@ def _fill_null(vector: Vector, filling: Vector) -> Vector:
     elif vector.kind != filling.kind:
         raise TypeError
     values = np.where(vector.missing, filling.values, vector.values)
-    return Vector(vector.kind, values, missing, is_cut=vector.is_cut or filling.is_cut)
+    zone = vector.zone if vector.zone == filling.zone else None
+    return Vector(vector.kind, values, missing, is_cut=vector.is_cut or filling.is_cut, zone=zone)
 
 
 def _round(vector: Vector, digits: int) -> Vector:

@@ -57,7 +57,7 @@ class Extract(Block):
         """Return each field as plain data: kind, values, the bits of missing ones, and labels or example."""
         stored = {}
         for name, vector in self.vectors.items():
-            kind, values, missing, labels, _ = _without_spare_labels(vector, tolerated=0)
+            kind, values, missing, labels, *_ = _without_spare_labels(vector, tolerated=0)
             bits = np.packbits(missing).tobytes() if missing is not None and missing.any() else None
             stored[name] = [kind, stored_array(values), bits, self._examples.get(name, labels)]
         return stored
@@ -88,7 +88,7 @@ def array_from(stored: list[Any], length: int) -> Array:
 
 def _example(columns: Columns, name: str, vector: Vector) -> datetime:
     """Return one datetime of a field. Raises: NeedsRows unless the others can be made from it and the vector."""
-    if not vector.is_cut and (vector.kind == "local time" or name in columns.block.with_one_zone):
+    if not vector.is_cut and (vector.kind == "local time" or vector.zone is not None):
         row = columns[0 if vector.missing is None else int(vector.missing.argmin())]
         value = row[name] if type(row) is dict else None
         if type(value) is datetime and type(value.tzinfo) in (type(None), timezone, ZoneInfo):

@@ -13,8 +13,10 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
+from streamweave_lab.columns.arrays import plain_array
 from streamweave_lab.columns.batch import Block, Columns
-from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.columns.vector import Array
+from streamweave_lab.graph.on_columns import AllNeedRows
 
 
 class JoinedBlock(Block):
@@ -28,11 +30,17 @@ class JoinedBlock(Block):
         names = parts[0].block.names
         have_same_names = all(part.block.names == names for part in parts)
         super().__init__(sum(map(len, parts)), reader.column, reader.rows, names if have_same_names else None)
-        self.with_one_zone = parts[0].block.with_one_zone  # columns with different zones cannot be joined
+        self.has_one_zone = parts[0].block.has_one_zone  # columns with different zones cannot be joined
+        self.has_dicts = parts[0].block.has_dicts
+        self._parts = parts
         # `seconds` are the event times of a block's rows. Keep them if all parts have calculated theirs.
         known_times = [part.block.seconds[part.places] for part in parts if part.block.seconds is not None]
         if len(known_times) == len(parts):
             self.seconds = np.concatenate(known_times)
+
+    def array(self, name: str, places: slice | Array) -> Any:
+        """Return some rows of a column as an Arrow array. Raises: NeedsRows."""
+        return plain_array(_concatenated(name, [part.array(name) for part in self._parts]), places)
 
 
 class _PartReader:
@@ -54,10 +62,7 @@ class _PartReader:
             arrays.append(array.combine_chunks() if isinstance(array, pa.ChunkedArray) else array)
         if len({each.type for each in arrays}) > 1 or not all(map(_is_quick_to_join, arrays)):
             arrays = [each.dictionary_decode() if pa.types.is_dictionary(each.type) else each for each in arrays]
-        try:
-            return pa.concat_arrays(arrays)
-        except pa.ArrowException:
-            raise NeedsRows(f"{name!r} has different types in files that overlap in time") from None
+        return _concatenated(name, arrays)
 
     def rows(self, indexes: Sequence[int]) -> list[Any]:
         """Return the rows with these indexes, which are ascending and have no repeats."""
@@ -73,6 +78,13 @@ class _PartReader:
                 chosen = part[low : high + 1] if are_consecutive else part.at(ascending[first:end] - start)
                 result += chosen.tolist()
         return result
+
+
+def _concatenated(name: str, arrays: list[Any]) -> Any:
+    try:
+        return pa.concat_arrays(arrays)
+    except pa.ArrowException:
+        raise AllNeedRows(f"{name!r} has different types in files that overlap in time") from None
 
 
 def _is_quick_to_join(array: Any) -> bool:

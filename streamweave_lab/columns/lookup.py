@@ -18,8 +18,8 @@ from typing import Any, NamedTuple
 import numpy as np
 import pyarrow as pa
 
-from streamweave_lab.columns.batch import BLOCK_ROWS, Columns, cached_vector
-from streamweave_lab.columns.derived import DerivedBlock, names_in
+from streamweave_lab.columns.batch import BLOCK_ROWS, Columns, cached_vector, places_of
+from streamweave_lab.columns.derived import NewColumn, with_columns
 from streamweave_lab.columns.evaluation import missing_in_any
 from streamweave_lab.columns.groups import by_code_and_key
 from streamweave_lab.columns.vector import Array, Vector, vector_of
@@ -68,8 +68,7 @@ class ColumnLookup:
 
     def look_up(self, columns: Columns) -> LookupResult:
         """Return the rows with the table's columns. Raises: NeedsRows, also if they have one of these already."""
-        names = names_in(columns)
-        if not self._table_columns.keys().isdisjoint(names):
+        if not self._table_columns.keys().isdisjoint(columns.names):
             raise NeedsRows("the items have a column of the table")
         keys, codes, missing = self._distinct_keys(columns)
         table_rows = self._table_rows_of(keys).take(codes)
@@ -83,12 +82,13 @@ class ColumnLookup:
             first = with_key.argmax()  # the first True, or 0 if there is none
             sample_keys = [keys[codes[first]]] if with_key[first] else []
         unmatched_mask = is_unmatched if unmatched else None
-        factories = {
-            name: partial(self._matched_column, name, table_rows, unmatched_mask) for name in self._table_columns
+        added = {
+            name: NewColumn(
+                partial(self._matched_column, name, table_rows, unmatched_mask), partial(_matched, cells, table_rows)
+            )
+            for name, cells in self._table_columns.items()
         }
-        # The batch with further columns. It calls a factory when a column is needed, and `_new_rows` when rows are.
-        block = DerivedBlock(columns, [*names, *factories], factories, partial(self._new_rows, table_rows))
-        return LookupResult(Columns(block), unmatched, sample_keys)
+        return LookupResult(with_columns(columns, added), unmatched, sample_keys)
 
     def _distinct_keys(self, columns: Columns) -> tuple[Sequence[Any], Array, Array | None]:
         """Return a list of distinct keys, each row's index in it (its code), and the mask of rows without a key.
@@ -134,14 +134,10 @@ class ColumnLookup:
         # `_whole_column` leaves out the mask if only the rows without a match lack a value.
         return vector._replace(missing=is_unmatched) if whole.missing is None else vector
 
-    def _new_rows(self, table_rows: Array, rows: list[Any], indexes: Sequence[int]) -> list[Any]:
-        """Return copies of the batch's rows at `indexes`, with the cells of their table rows."""
-        new_rows = [dict(row) for row in rows]
-        chosen = table_rows[indexes].tolist()
-        for name, cells in self._table_columns.items():
-            for row, table_row in zip(new_rows, chosen, strict=True):
-                row[name] = cells[table_row]
-        return new_rows
+
+def _matched(cells: Sequence[Any], table_rows: Array, indexes: Sequence[int]) -> list[Any]:
+    """Return the cells of a column of the table for some rows of the batch."""
+    return list(map(cells.__getitem__, table_rows[places_of(indexes)].tolist()))
 
 
 def _whole_column(name: str, cells: Sequence[Any]) -> Vector:
@@ -165,6 +161,8 @@ def _vector_of_cells(name: str, cells: Sequence[Any]) -> Vector:
     elif kind not in (bool, int, float, str, date):
         raise NeedsRows(f"{name!r} of the table has values of the type {kind.__name__}")
     try:
-        return vector_of(name, pa.array(cells))
+        vector = vector_of(name, pa.array(cells))
     except (pa.ArrowException, ArithmeticError, TypeError, ValueError):
         raise NeedsRows(f"Arrow has no type for the values of {name!r}") from None
+    has_one_zone = vector.zone is None or len({str(each.tzinfo) for each in cells if each is not None}) == 1
+    return vector if has_one_zone else vector._replace(zone=None)

@@ -62,6 +62,8 @@ class Vector(NamedTuple):
     """None unless the kind is "label". It may have values that no row has: later batches may share and extend it."""
     is_cut: bool = False
     """Whether times have nanoseconds, which `values` lacks."""
+    zone: str | None = None
+    """Arrow's name for the zone of instants, if all rows are known to have that one."""
 
     @classmethod
     def of_floats(cls, values: Array, missing: Array | None) -> Vector:
@@ -83,7 +85,7 @@ class Vector(NamedTuple):
     def at(self, rows: slice | Array) -> Vector:
         """Return some of the rows."""
         missing = None if self.missing is None else taken(self.missing, rows)
-        return Vector(self.kind, taken(self.values, rows), missing, self.labels, self.is_cut)
+        return Vector(self.kind, taken(self.values, rows), missing, self.labels, self.is_cut, self.zone)
 
 
 def taken(values: Array, rows: slice | Array) -> Array:
@@ -147,13 +149,13 @@ def _time_vector(name: str, column: Any, missing: Array | None) -> Vector:
     kind: Kind = "local time" if column.type.tz is None else "instant"
     if unit == "ns":
         values = ticks // 1000
-        return Vector(kind, values, missing, is_cut=bool((values * 1000 != ticks).any()))
+        return Vector(kind, values, missing, is_cut=bool((values * 1000 != ticks).any()), zone=column.type.tz)
     factor = _MICROSECONDS_IN[unit]
     if len(ticks) and not (
         int(ticks.min()) * factor in _VALID_MICROSECONDS and int(ticks.max()) * factor in _VALID_MICROSECONDS
     ):
         raise NeedsRows(f"{name!r} has times outside the years 2 to 9998")
-    return Vector(kind, ticks if factor == 1 else ticks * factor, missing)
+    return Vector(kind, ticks if factor == 1 else ticks * factor, missing, zone=column.type.tz)
 
 
 def _label_vector(name: str, column: Any, missing: Array | None, known: KnownLabels) -> Vector:

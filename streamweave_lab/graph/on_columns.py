@@ -8,6 +8,7 @@ engine tries again with smaller batches or with rows. This module imports neithe
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from math import ceil
 from typing import Any, NamedTuple, cast
 
@@ -26,6 +27,8 @@ class Wanted(NamedTuple):
     """The columns that nodes read by name. The others are needed only for items that become rows."""
     becomes_rows: bool
     """Whether a later node needs rows, so that the items which pass the Filters are converted with all their fields."""
+    stored: frozenset[str] | None = frozenset()
+    """The columns that nodes keep or write as Arrow arrays; None for all."""
 
 
 class InColumns:
@@ -61,10 +64,14 @@ class GivesColumns(OnColumns):
 
 
 class TakesColumns(OnColumns):
-    """A step that can take columns. Its `on_batch` still gets only lists.
+    """A node that can take columns. Its `on_batch` still gets only lists, and any batch may be one."""
 
-    If its facts say that it passes fields on, its port `out` then has columns too.
-    """
+    _stores_fields = False
+    """Whether it keeps or writes all fields as Arrow arrays."""
+
+    def _ports_with_columns(self) -> Collection[str]:
+        """Return the ports by which it may send columns."""
+        return ("out",) if facts_of(cast(Any, self)).passes_fields else ()
 
     def _fields_needed(self) -> frozenset[str] | str:
         """Return the set of fields that this step reads. If it needs rows, return the reason instead, as a clause."""
@@ -102,3 +109,7 @@ def as_rows(batch: Batch) -> Batch:
 
 class NeedsRows(Exception):  # noqa: N818 - it is not an error
     """Columns would not give exactly the result of rows for this batch. The text says why. The node is unchanged."""
+
+
+class AllNeedRows(NeedsRows):
+    """The reason lies in a whole column, so smaller parts of the batch would need rows too."""

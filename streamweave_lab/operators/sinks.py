@@ -24,6 +24,7 @@ from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Sink
+from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra
 from streamweave_lab.operators.contents.facts import Held, Item
 from streamweave_lab.operators.function_base import NOT_VALUES, C, FunctionNode, check_value, is_async
@@ -211,7 +212,7 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
         return Held(Item("in", stored))
 
 
-class Count(Sink[object], Tabular, Divisible):
+class Count(Sink[object], Tabular, Divisible, TakesColumns):
     """Counts items in `count`, and keeps none of them."""
 
     guarantee = "effectively once"
@@ -237,6 +238,9 @@ class Count(Sink[object], Tabular, Divisible):
     def on_batch(self, port: str, batch: Batch) -> None:
         """Count the items."""
         self._count = self.count + len(batch.items)
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        self._count = self.count + len(columns)
 
     def gathered(self, parts: Sequence[Count]) -> Count:
         """Return a sink with the count of several shards."""

@@ -127,6 +127,11 @@ class RowTypes:
         """Whether some column may be more than text."""
         return self._types is not None
 
+    @property
+    def has_dicts(self) -> bool:
+        """Whether the items are dicts, and not objects of the user's class."""
+        return not isinstance(self._types, type) or issubclass(self._types, dict)
+
     def _text_only_under(self, uses: FieldUses) -> set[str]:
         if not self._guesses_by_use:
             return set()

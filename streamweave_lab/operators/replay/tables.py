@@ -14,7 +14,7 @@ import re
 import sys
 import warnings
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from datetime import date, time, timedelta
 from decimal import Decimal
 from functools import partial
@@ -29,7 +29,7 @@ from streamweave_lab.masking.hiding import hide_undeclared
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
-    from streamweave_lab.columns.batch import Columns
+    from streamweave_lab.columns.batch import Cells, Columns
 
 _ROWS_AT_ONCE = 256
 """How many rows become dicts at a time."""
@@ -46,6 +46,9 @@ _Rows = slice | Sequence[int]
 
 class ReplayedTable(ABC):
     """The rows of a table as dicts. Iterating over most tables themselves gives their columns."""
+
+    has_nan = True
+    """False if the rows have None in the place of NaN."""
 
     def __init__(self, table: Any) -> None:
         self._table = table
@@ -64,7 +67,8 @@ class ReplayedTable(ABC):
 
     def blocks_from(self, start: int) -> Iterator[Columns]:
         """Yield the rows after the first `start` as columns."""
-        from streamweave_lab.columns.batch import BLOCK_ROWS, Block, Columns
+        from streamweave_lab.columns.batch import BLOCK_ROWS, Columns
+        from streamweave_lab.operators.replay.table_block import TableBlock
 
         prepared = self._prepared()
         names = tuple(self._names(prepared))
@@ -72,13 +76,15 @@ class ReplayedTable(ABC):
             part = slice(first, min(first + BLOCK_ROWS, len(self)))
             # Columns and rows are converted only when a node asks for them.
             read_column = partial(self._column, prepared, part)
-            read_rows = partial(self._rows_after, prepared, first)
-            yield Columns(Block(part.stop - first, read_column, read_rows, names))
+            read_cells = partial(self._cells_after, prepared, first)
+            block = TableBlock(part.stop - first, read_column, names=names, cells=read_cells)
+            block.has_nan = self.has_nan
+            yield Columns(block)
 
     def cells(self) -> dict[Any, list[Any]]:
         """Return all values, by column, as they would appear in the rows."""
         prepared = self._prepared()
-        return {name: self._all_cells(prepared, name) for name in self._names(prepared)}
+        return {name: self._values(prepared, name, slice(None)) for name in self._names(prepared)}
 
     def fingerprint(self, length: int) -> dict[str, int]:
         """Return a checksum for each column, to notice on resuming that the first `length` rows have changed.
@@ -96,11 +102,19 @@ class ReplayedTable(ABC):
             return {}
         return checksums
 
-    def _rows_after(self, prepared: Any, first: int, indexes: Sequence[int]) -> list[Any]:
-        """Return the rows at `indexes`, which count from the row `first`."""
+    def _rows(self, prepared: Any, rows: slice) -> list[Any]:
+        """Return some rows as dicts."""
+        names = self._names(prepared)
+        return dict_builder(names)([self._values(prepared, name, rows) for name in names])
+
+    def _cells_after(self, prepared: Any, first: int, names: Collection[str], indexes: Sequence[int]) -> Cells:
+        """Return some fields of the rows at `indexes`, which count from the row `first`."""
+        rows: _Rows
         if isinstance(indexes, range):
-            return self._rows(prepared, slice(first + indexes.start, first + indexes.stop))
-        return self._rows(prepared, [first + index for index in indexes])
+            rows = slice(first + indexes.start, first + indexes.stop)
+        else:
+            rows = [first + index for index in indexes]
+        return {name: self._values(prepared, name, rows) for name in names}
 
     def _prepared(self) -> Any:
         """Return the table in the form that the methods below take."""
@@ -111,12 +125,8 @@ class ReplayedTable(ABC):
         """Return the names of the columns."""
 
     @abstractmethod
-    def _all_cells(self, prepared: Any, name: Any) -> list[Any]:
-        """Return one whole column as Python values."""
-
-    @abstractmethod
-    def _rows(self, prepared: Any, rows: _Rows) -> list[Any]:
-        """Return some rows as dicts."""
+    def _values(self, prepared: Any, name: Any, rows: _Rows) -> list[Any]:
+        """Return a part of a column as Python values."""
 
     @abstractmethod
     def _column(self, prepared: Any, rows: slice, name: str) -> Any:
@@ -142,6 +152,8 @@ def lasting(cell: Any) -> object:
 class _PandasTable(ReplayedTable):
     """Works on the arrays of the columns, because each operation on a DataFrame costs as much as a hundred rows."""
 
+    has_nan = False
+
     def _prepared(self) -> dict[Any, Any]:
         """Return the array of each column. Named levels of the index count as columns."""
         frame, index = self._table, self._table.index
@@ -152,11 +164,8 @@ class _PandasTable(ReplayedTable):
     def _names(self, prepared: dict[Any, Any]) -> list[Any]:
         return list(prepared)
 
-    def _all_cells(self, prepared: dict[Any, Any], name: Any) -> list[Any]:
-        return _cells(prepared[name])
-
-    def _rows(self, prepared: dict[Any, Any], rows: _Rows) -> list[Any]:
-        return dict_builder(prepared)([_cells(array[rows]) for array in prepared.values()])
+    def _values(self, prepared: dict[Any, Any], name: Any, rows: _Rows) -> list[Any]:
+        return _cells(prepared[name][rows])
 
     def _column(self, prepared: dict[Any, Any], rows: slice, name: str) -> Any:
         import pyarrow as pa
@@ -172,7 +181,8 @@ class _PandasTable(ReplayedTable):
         except (pa.ArrowException, ArithmeticError, TypeError, ValueError):
             raise NeedsRows(f"Arrow has no type for the values of {name!r}") from None
         kind = column.type.value_type if _is_categorical(array) else column.type
-        if is_object and not (pa.types.is_string(kind) or pa.types.is_null(kind)):
+        has_dates = is_object and pa.types.is_date32(kind) and set(map(type, values.dropna())) == {date}
+        if is_object and not (has_dates or pa.types.is_string(kind) or pa.types.is_null(kind)):
             raise NeedsRows(f"{name!r} has the dtype object, and Arrow may change the types of its values")
         return column
 
@@ -212,13 +222,9 @@ class _PolarsTable(ReplayedTable):
     def _names(self, prepared: Any) -> list[Any]:
         return list(prepared.columns)
 
-    def _all_cells(self, prepared: Any, name: Any) -> list[Any]:
-        cells: list[Any] = prepared[name].to_list()
+    def _values(self, prepared: Any, name: Any, rows: _Rows) -> list[Any]:
+        cells: list[Any] = prepared[name][rows].to_list()
         return cells
-
-    def _rows(self, prepared: Any, rows: _Rows) -> list[Any]:
-        dicts: list[Any] = prepared[rows].to_dicts()
-        return dicts
 
     def _column(self, prepared: Any, rows: slice, name: str) -> Any:
         if name not in prepared.columns:
@@ -235,17 +241,13 @@ class _ArrowTable(ReplayedTable):
     def _names(self, prepared: Any) -> list[Any]:
         return list(prepared.schema.names)
 
-    def _all_cells(self, prepared: Any, name: Any) -> list[Any]:
-        cells: list[Any] = prepared[name].to_pylist()
-        return cells
-
-    def _rows(self, prepared: Any, rows: _Rows) -> list[Any]:
+    def _values(self, prepared: Any, name: Any, rows: _Rows) -> list[Any]:
         if isinstance(rows, slice):
-            part = prepared[rows]
-        else:  # `take` on the whole table would join all its chunks first
-            part = prepared[rows[0] : rows[-1] + 1].take([index - rows[0] for index in rows])
-        dicts: list[Any] = part.to_pylist()
-        return dicts
+            part = prepared[name][rows]
+        else:  # `take` on the whole column would join all its chunks first
+            part = prepared[name][rows[0] : rows[-1] + 1].take([index - rows[0] for index in rows])
+        cells: list[Any] = part.to_pylist()
+        return cells
 
     def _column(self, prepared: Any, rows: slice, name: str) -> Any:
         return prepared[name][rows] if name in prepared.schema.names else None

@@ -8,7 +8,6 @@ The second way is faster, but needs `sw.col` expressions, because a user's funct
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 from streamweave_lab.errors import GraphError
@@ -88,10 +87,10 @@ class Assign(RowStep, TakesSettings):
         self._expressions = {column: None if each is None else bind(each) for column, each in self._expressions.items()}
         self._steps = [(column, bound_function(calculate, bind)) for column, calculate in self._steps]
 
-    def _new_row(self, item: Any, steps: _Steps | None = None) -> Row:
+    def _new_row(self, item: Any) -> Row:
         row = row_of(item)  # a new dict with the item's fields
         row_so_far = row if type(item) is dict or has_keys(item) else _with_columns(item, row)
-        for column, calculate in steps or self._steps:
+        for column, calculate in self._steps:
             row[column] = calculate(row_so_far)
         return row
 
@@ -110,8 +109,7 @@ class Assign(RowStep, TakesSettings):
         from streamweave_lab.columns.derived import assigned
 
         expressions: Any = self._expressions  # all are set, or `_fields_needed` would have asked for rows
-        # A later node makes the rows when it needs them, and this one may have other settings by then.
-        return assigned(columns, expressions, partial(self._new_row, steps=self._steps))
+        return assigned(columns, expressions)
 
 
 def _guarded(node: Assign, column: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:

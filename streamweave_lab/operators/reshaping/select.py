@@ -71,4 +71,4 @@ class Select(RowStep):
     def _new_columns(self, columns: Any) -> Any:
         from streamweave_lab.columns.derived import selected
 
-        return selected(columns, self._sources, self._new_row)
+        return selected(columns, self._sources)

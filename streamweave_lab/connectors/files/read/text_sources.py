@@ -297,7 +297,7 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         options = options._replace(named={*uses.by_name, *(options.given_types or ())}, texts=uses.texts)
         if not self._wants_texts:
             options = options._replace(uses=uses)
-        return CSVParser(options, guess=not self.encoding, wanted=None if wanted is None else wanted.fields)
+        return CSVParser(options, guess=not self.encoding, wanted=wanted)
 
     def _keeps_text(self, name: str) -> bool | None:
         """Return whether the options say that a column stays text; None if its use in the graph decides."""
@@ -324,7 +324,8 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         """Return why this source must send rows although the graph wants batches as columns; None if it need not."""
         if self._files.is_pipe:
             return "it reads a pipe"
-        if wanted.becomes_rows:
+        stores_objects = wanted.stored is None and isinstance(self._csv_options.types, type)
+        if wanted.becomes_rows or stores_objects:
             return "a later node needs rows, and text becomes those sooner without columns"
         if any(bare(kind)[0] is Decimal for kind in (self._csv_options.given_types or {}).values()):
             return "types= has a Decimal"

@@ -7,36 +7,23 @@ that Python cannot hold exactly raises ValueError or OverflowError. It is also f
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import suppress
-from datetime import timedelta
 from functools import partial
 from typing import Any
 
 import pyarrow as pa
 
-from streamweave_lab.clock import UTC_EPOCH
+from streamweave_lab.columns.python_values import python_values
 from streamweave_lab.connectors.formats.arrow.pandas_metadata import period_frequency, period_texts
 
 Values = Callable[..., list[Any]]
 """Takes an Arrow array, and returns its values."""
-
-_TICK_BY_UNIT = {"s": timedelta(seconds=1), "ms": timedelta(milliseconds=1), "us": timedelta(microseconds=1)}
-_MAX_TICKS = {unit: timedelta(days=4_000_000) // tick for unit, tick in _TICK_BY_UNIT.items()}
-"""The largest raw timestamp, by unit, that NumPy may convert. It is more than any datetime needs.
-
-Far beyond it, NumPy would silently give a number or None in the place of a timedelta.
-"""
-_MAX_WITHOUT_NUMPY = 32
-"""Up to this many timestamps are converted more quickly without NumPy."""
 
 
 def values_for(field: Any) -> Values:
     """Return the function that gives the values of a column."""
     if frequency := period_frequency(field):  # a column of pandas Periods, such as months
         return partial(period_texts, frequency)
-    if pa.types.is_timestamp(field.type):
-        return _timestamps
-    return _with_times_of_day if any(pa.types.is_time(each.type) for each in fields_in(field)) else _by_pyarrow
+    return _with_times_of_day if any(pa.types.is_time(each.type) for each in fields_in(field)) else python_values
 
 
 def fields_in(field: Any) -> Iterator[Any]:
@@ -78,50 +65,13 @@ def _int96_pairs(in_microseconds: Any, in_nanoseconds: Any) -> list[tuple[Any, A
     ]
 
 
-def _by_pyarrow(column: Any) -> list[Any]:
-    if pa.types.is_dictionary(column.type) and pa.types.is_string(column.type.value_type):
-        column = column.dictionary_decode()  # several times as fast
-    values: list[Any] = column.to_pylist()
-    return values
-
-
-def _timestamps(column: Any) -> list[Any]:
-    """Convert a column of timestamps as pyarrow does, but several times as fast."""
-    kind = column.type
-    if kind.unit == "ns":
-        with suppress(pa.ArrowInvalid):  # the cast fails if a time has nanoseconds; only then is pandas needed
-            return _timestamps(column.cast(pa.timestamp("us", kind.tz)))
-        return _by_pyarrow(column)
-    if kind.tz in (None, "UTC"):
-        zone = None if kind.tz is None else pa.lib.string_to_tzinfo(kind.tz)  # `as_py` would import pandas
-        epoch = UTC_EPOCH.replace(tzinfo=zone)
-        return [None if each is None else epoch + each for each in _since_epoch(column)]
-    zone = pa.scalar(0, kind).as_py().tzinfo  # the zone as pyarrow would give it
-    return [None if each is None else (UTC_EPOCH + each).astimezone(zone) for each in _since_epoch(column)]
-
-
-def _since_epoch(column: Any) -> list[timedelta | None]:
-    """Return each timestamp as the time since 1970."""
-    unit = column.type.unit
-    if len(column) > _MAX_WITHOUT_NUMPY and not column.null_count:
-        with suppress(ImportError):
-            import numpy as np
-
-            # Buffer 0 of an Arrow array marks the nulls, and buffer 1 has the values, of 8 bytes each.
-            ticks = np.frombuffer(column.buffers()[1], np.int64, count=len(column), offset=8 * column.offset)
-            if -_MAX_TICKS[unit] < ticks.min() and ticks.max() < _MAX_TICKS[unit]:
-                spans: list[timedelta | None] = ticks.view(f"timedelta64[{unit}]").tolist()
-                return spans
-    return [None if each is None else _TICK_BY_UNIT[unit] * each for each in column.view(pa.int64()).to_pylist()]
-
-
 def _with_times_of_day(column: Any) -> list[Any]:
     """Convert a column that has times of day, after raising an error for any that pyarrow would change."""
     for leaf in leaves(column):
         if pa.types.is_time(leaf.type):
             leaf.validate(full=True)  # pyarrow would turn 24:00 into 00:00
             leaf.cast(pa.time64("us"))  # and cut off nanoseconds
-    return _by_pyarrow(column)
+    return python_values(column)
 
 
 def leaves(column: Any) -> Iterator[Any]:

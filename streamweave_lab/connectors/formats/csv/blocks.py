@@ -12,7 +12,7 @@ from __future__ import annotations
 import codecs
 import re
 from datetime import date, datetime
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -24,10 +24,10 @@ from streamweave_lab.columns.batch import Block, Columns
 from streamweave_lab.connectors.formats.columns import AddedColumn
 from streamweave_lab.connectors.formats.csv import plain_cells
 from streamweave_lab.connectors.formats.guessing import UndecidedColumn
-from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows, Wanted
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Callable, Collection, Sequence
 
     from streamweave_lab.columns.vector import Array
     from streamweave_lab.connectors.formats.column_types import RowTypes
@@ -41,18 +41,30 @@ _MAX_COLUMNS = 100
 
 _LOCAL, _ZONED = pa.timestamp("us"), pa.timestamp("us", "UTC")
 _ARROW_TYPES = {int: pa.int64(), float: pa.float64(), bool: pa.bool_(), date: pa.date32(), datetime: _LOCAL}
+_OFFSET = re.compile(r"(Z|[-+]\d\d(:?\d\d)?)$")
 _HAS_ZONE = re.compile(r":\d\d[.\d]*[-+Z]")
+
+
+class _TextBlock(Block):
+    """Lines of a file, in which each time has its own offset."""
+
+    has_one_zone = False
+    zone_of: Callable[[str], str]
+
+    def array(self, name: str, places: slice | Array) -> Any:
+        array = super().array(name, places)
+        return array.view(pa.timestamp("us", self.zone_of(name))) if array.type == _ZONED else array
 
 
 class CSVBlocks:
     """Reads the blocks of one file. Raises: NeedsRows if none of them can be columns.
 
-    `names` are the file's columns, and `wanted` the fields that the graph reads. `types` converts cells for the row
+    `names` are the file's columns, and `needs` has the fields that the graph uses. `types` converts cells for the row
     parser, with one `Column` for each field. An `AddedColumn` has one value from the file's path, and an
     `UndecidedColumn` has no type, because it was empty in the first rows.
     """
 
-    def __init__(self, dialect: Dialect, names: Sequence[str], types: RowTypes, wanted: Collection[str]) -> None:
+    def __init__(self, dialect: Dialect, names: Sequence[str], types: RowTypes, needs: Wanted) -> None:
         self._dialect = dialect
         self._names = names
         self._types = types
@@ -60,6 +72,8 @@ class CSVBlocks:
         self._column_by_index = {
             column.index: column for column in types.columns if not isinstance(column, AddedColumn)
         }
+        self._stored = frozenset(self._column_by_field) if needs.stored is None else needs.stored
+        wanted = needs.fields | self._stored
         if problem := plain_cells.dialect_problem(dialect) or self._fields_problem(wanted):
             raise NeedsRows(problem)
         self._wanted_columns = [column for column in self._column_by_index.values() if column.field.name in wanted]
@@ -115,7 +129,13 @@ class CSVBlocks:
         self._check_all_cells(data, line_starts, line)
         arrays = self._arrays(data, line_starts, self._wanted_columns)
         column = partial(self._column, data, line_starts, arrays)
-        return Columns(Block(length, column, partial(self._rows, data, line_starts), tuple(self._column_by_field)))
+        block = _TextBlock(length, column, partial(self._rows, data, line_starts), tuple(self._column_by_field))
+        block.has_dicts = self._types.has_dicts
+        block.zone_of = cache(partial(self._only_offset, data))
+        for name in self._stored:
+            if name in arrays and arrays[name].type == _ZONED:
+                block.zone_of(name)  # now, in the reading thread
+        return Columns(block)
 
     # --- The proof ---
 
@@ -201,6 +221,17 @@ class CSVBlocks:
             self._indexes_with_zone.discard(column.index)
             if column.kind is datetime and any(map(_HAS_ZONE.search, cells[column.index])):
                 self._indexes_with_zone.add(column.index)
+
+    def _only_offset(self, data: bytes, name: str) -> str:
+        """Return Arrow's name for the offset that all times of a column have. Raises: NeedsRows."""
+        column = self._column_by_field[name]
+        if not isinstance(column, AddedColumn):
+            texts = self._read_with_arrow(data, [column], as_texts=True).column(0)
+            texts = texts.filter(pc.match_substring(texts, ":"))  # the others are missing
+            ending = _OFFSET.search(texts[0].as_py()) if len(texts) else None
+            if ending and pc.all(pc.ends_with(texts, ending[0])).as_py():
+                return str(pa.lib.tzinfo_to_string(datetime.fromisoformat(f"2000-01-01T00:00{ending[0]}").tzinfo))
+        raise AllNeedRows(f"the times in {name!r} have no common offset")
 
     def _read_or_explain(self, data: bytes, columns: list[Column]) -> Any:
         """Read as `_read_with_arrow` does, but turn Arrow's error into a NeedsRows that names the column."""

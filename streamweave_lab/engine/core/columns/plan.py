@@ -10,13 +10,13 @@ its flag `hears_marks`, and the receiving source by `gives_marks`. Notes name a 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from importlib import import_module
 from typing import Any
 
 from streamweave_lab.engine.core.channel import Channel, Entry
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.facts import facts_of, overridden_hooks
+from streamweave_lab.graph.facts import Facts, facts_of, overridden_hooks
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.on_columns import GivesColumns, OnColumns, TakesColumns, Wanted, as_rows
@@ -59,7 +59,7 @@ class ColumnPlan:
             sender = self._nodes[edge.source.node.name]
             receiver = self._nodes[edge.target.node.name]
             self._senders[receiver.name].append(sender)
-            if edge.source.name == "out":  # the other ports never carry columns
+            if edge.source.name in ports_with_columns(sender):
                 self._receivers[sender.name].append(receiver)
         self.on_columns: set[str] = set()
         """The nodes that give or take columns."""
@@ -75,7 +75,7 @@ class ColumnPlan:
         """Return the class for the channel of an edge."""
         if edge.source.node.name not in self.on_columns:
             return Channel
-        has_columns = edge.source.name == "out" and _sends_columns(self._nodes[edge.source.node.name])
+        has_columns = edge.source.name in ports_with_columns(self._nodes[edge.source.node.name])
         return ColumnsChannel if has_columns and edge.target.node.name in self.on_columns else RowsChannel
 
     def notes(self) -> dict[str, str]:
@@ -98,7 +98,7 @@ class ColumnPlan:
         fields = self._fields_read(source, takers)
         if named_time is not None:
             fields = fields.union(named_time.expression.fields)  # those that `time=` names
-        wanted = Wanted(fields, becomes_rows=bool(refusals))
+        wanted = Wanted(fields, becomes_rows=bool(refusals), stored=self._fields_stored(source, takers))
         if why := _why_rows(source, wanted) or _missing_library():
             place = f"before {next(iter(takers))}" if source.gives_marks else "at the source"
             self._row_notes[source.name] = self._notes[source.name] = f"Rows begin {place}: {why}."
@@ -119,9 +119,8 @@ class ColumnPlan:
 
     def _needed_behind(self, edge: Edge, needed_by_sender: frozenset[str] | str) -> Any:
         """Return the `_fields_needed` of the receiver of an edge; STOP if the edge cannot have columns."""
-        has_columns = (
-            not isinstance(needed_by_sender, str) and edge.source.name == "out" and _sends_columns(edge.source.node)
-        )
+        sender = self._nodes[edge.source.node.name]
+        has_columns = not isinstance(needed_by_sender, str) and edge.source.name in ports_with_columns(sender)
         return _fields_needed(self._nodes[edge.target.node.name]) if has_columns else STOP
 
     def _fields_read(self, source: Node, takers: dict[str, frozenset[str]]) -> frozenset[str]:
@@ -133,9 +132,21 @@ class ColumnPlan:
 
         for name, node in reversed(self._nodes.items()):
             if name in takers:
-                passed_on = map(facts_of(node).name_before, read_after(name))
-                read[name] = takers[name].union(field for field in passed_on if field is not None)
+                read[name] = takers[name].union(_names_before(facts_of(node), read_after(name)) or ())
         return read_after(source.name)
+
+    def _fields_stored(self, source: Node, takers: Collection[str]) -> frozenset[str] | None:
+        """Return the fields of a source that reach a node which stores all its fields; None if all of them do."""
+        stored: dict[str, frozenset[str] | None] = {}
+
+        def stored_after(name: str) -> frozenset[str] | None:
+            parts: list[Any] = [stored.get(each.name, ()) for each in self._receivers[name]]
+            return None if None in parts else frozenset[str]().union(*parts)
+
+        for name, node in reversed(self._nodes.items()):
+            if name in takers and isinstance(node, TakesColumns):
+                stored[name] = None if node._stores_fields else _names_before(facts_of(node), stored_after(name))
+        return stored_after(source.name)
 
     def _note_steps(self) -> None:
         """Note where rows begin. That node gets the note, and the one before it, and later ones that accept columns."""
@@ -143,8 +154,7 @@ class ColumnPlan:
         for name, node in self._nodes.items():
             if name in self.on_columns:
                 sentences = ["It works on columns."]
-                offered_to = self._receivers[name] if _sends_columns(node) else []
-                for receiver in offered_to:
+                for receiver in self._receivers[name]:
                     if isinstance(reason := _fields_needed(receiver), str):
                         place = f"after {name}" if receiver.hears_marks else f"at {receiver.name}"
                         sentences.append(f"Rows begin {place}: {reason}.")
@@ -156,9 +166,18 @@ class ColumnPlan:
                     self._notes[name] = note
 
 
-def _sends_columns(node: Node) -> bool:
-    """Return whether a node that is on columns also sends columns, as such a source always does."""
-    return not isinstance(node, TakesColumns) or facts_of(node).passes_fields
+def ports_with_columns(node: Node) -> Collection[str]:
+    """Return the ports by which a node may send columns, if it is on columns."""
+    return node._ports_with_columns() if isinstance(node, TakesColumns) else ("out",)
+
+
+def _names_before(facts: Facts, names: Collection[str] | None) -> frozenset[str] | None:
+    """Return what fields that a node sends are called in its input. None stands for all fields."""
+    if not facts.passes_fields:
+        return frozenset()
+    if names is None:
+        return None if facts.picks is None else frozenset(facts.picks.values())
+    return frozenset(name for name in map(facts.name_before, names) if name is not None)
 
 
 def _fields_needed(node: Node) -> frozenset[str] | str:

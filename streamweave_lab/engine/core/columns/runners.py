@@ -20,14 +20,14 @@ from streamweave_lab.clock import Clock
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.vector import KnownLabels
 from streamweave_lab.engine.core.batch_size import LARGEST_OF_COLUMNS, TurnCost
-from streamweave_lab.engine.core.columns.plan import ColumnsChannel
+from streamweave_lab.engine.core.columns.plan import ColumnsChannel, ports_with_columns
 from streamweave_lab.engine.core.columns.stamps import ColumnWatermarker
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.stopping import stopper_of
-from streamweave_lab.graph.on_columns import NeedsRows, TakesColumns, split_for_retry
+from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows, as_rows, split_for_retry
 
 _LONGER_TURNS = 1.5
 """A turn on columns may take so many times as long as one on rows, because its fixed cost is high."""
@@ -70,11 +70,10 @@ def _enlarge_outputs(runner: NodeRunner) -> None:
 
     Edges keep their capacity if the user has set it, or if whole batches become rows on them.
     """
-    # Such a node, as a Window, takes columns but sends only its results, which are rows from the start.
-    sends_results = isinstance(runner.node, TakesColumns) and not runner.facts.passes_fields
+    ports = ports_with_columns(runner.node)  # the others have results or refused items, which are rows from the start
     for port, channels in runner.outs.items():
         for channel in channels:
-            turns_into_rows = port == "out" and not sends_results and not isinstance(channel, ColumnsChannel)
+            turns_into_rows = port in ports and not isinstance(channel, ColumnsChannel)
             if not channel.is_sized and not turns_into_rows:
                 channel.capacity = LARGEST_OF_COLUMNS
 
@@ -147,7 +146,9 @@ def _process(node: Any, port: str, batch: Batch) -> None:
         node._take_columns(items, batch.times)
     except NeedsRows as reason:
         node._columns_problem = str(reason)  # for the Status
+        is_hopeless = isinstance(reason, AllNeedRows)
     else:
         return
-    for part in split_for_retry(batch):  # outside `except`, or the errors of items would show NeedsRows as their cause
+    # This is outside `except`, or the errors of items would show NeedsRows as their cause.
+    for part in [as_rows(batch)] if is_hopeless else split_for_retry(batch):
         _process(node, port, part)

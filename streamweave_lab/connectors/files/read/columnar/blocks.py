@@ -15,7 +15,7 @@ times in nanoseconds.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -23,7 +23,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 import pyarrow as pa
 
-from streamweave_lab.columns.batch import BLOCK_ROWS, Block, Columns
+from streamweave_lab.columns.arrays import from_numpy
+from streamweave_lab.columns.batch import BLOCK_ROWS, Block, Cells, Columns
 from streamweave_lab.columns.times import keep_event_seconds
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.columnar.files import Batch, ColumnarFile
@@ -31,7 +32,6 @@ from streamweave_lab.connectors.files.read.columnar.rows import Column, Columnar
 from streamweave_lab.connectors.files.read.records.batches import Records, Repeated
 from streamweave_lab.connectors.formats.arrow.readable import doubt_about, is_always_readable
 from streamweave_lab.connectors.formats.arrow.values import int96_has_nanoseconds
-from streamweave_lab.graph.items.dict_rows import as_dicts
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.source import ahead_of
 
@@ -138,9 +138,7 @@ def _columns_of(columns: list[Column], start: int, count: int) -> Columns:
     """Return `count` rows from the index `start` on, as Columns."""
     by_name = {each.name: each for each in columns}
     column = partial(_column, by_name, slice(start, start + count))
-    block = Block(count, column, partial(_rows, columns, start), tuple(by_name))
-    block.with_one_zone = by_name
-    return Columns(block)
+    return Columns(Block(count, column, names=tuple(by_name), cells=partial(_cells, by_name, start)))
 
 
 def _column(columns: Mapping[str, Column], rows: slice, name: str) -> Any | None:
@@ -181,16 +179,14 @@ def _repeated(value: Any, count: int) -> Any:
     return pa.Array.from_buffers(arrow_type, count, [None, pa.py_buffer(numbers)])
 
 
-def _rows(columns: list[Column], start: int, indexes: Sequence[int]) -> list[Any]:
-    """Return dicts for the rows at `indexes`, which count from `start`."""
-    rows: Any
+def _cells(columns: Mapping[str, Column], start: int, names: Collection[str], indexes: Sequence[int]) -> Cells:
+    """Return some fields of the rows at `indexes`, which count from `start`."""
+    chosen = map(columns.__getitem__, names)
     if isinstance(indexes, range) or len(indexes) == 1:
-        rows = slice(start + indexes[0], start + indexes[-1] + 1)
-        cells = {name: values(*(each[rows] for each in arrays)) for name, values, arrays in columns}
-    else:
-        rows = _integers(np.asarray(indexes) + start)
-        cells = {name: values(*(_take(each, rows) for each in arrays)) for name, values, arrays in columns}
-    return as_dicts(cells, len(indexes))
+        span = slice(start + indexes[0], start + indexes[-1] + 1)
+        return {name: values(*(each[span] for each in arrays)) for name, values, arrays in chosen}
+    rows = _integers(np.asarray(indexes) + start)
+    return {name: values(*(_take(each, rows) for each in arrays)) for name, values, arrays in chosen}
 
 
 def _take(values: Any, rows: Any) -> Any:
@@ -207,4 +203,4 @@ def _take(values: Any, rows: Any) -> Any:
 
 def _integers(numbers: Any) -> Any:
     """Return an Arrow array of int64. `pa.array` would import pandas."""
-    return pa.Array.from_buffers(pa.int64(), len(numbers), [None, pa.py_buffer(np.asarray(numbers, np.int64))])
+    return from_numpy(np.asarray(numbers, np.int64))
