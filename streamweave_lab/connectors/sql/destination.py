@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import date, datetime
 from decimal import Decimal
+from functools import partial
 from itertools import chain
 from operator import itemgetter
 from typing import Any, Generic, TypeVar
@@ -33,6 +34,8 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.graph.fields.fields import warn_of_hidden_fields
 from streamweave_lab.graph.items.item_fields import fields_of
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
+from streamweave_lab.graph.values.node_warnings import current_node_warnings
+from streamweave_lab.showing import show
 from streamweave_lab.state.stores.database import Database
 
 D = TypeVar("D", bound=Database)
@@ -79,6 +82,10 @@ class TableDestination(ABC, Generic[D]):
         self.where = f"table {sink.table!r} of {database}"
         self.types = sink.columns
         """The columns and their SQL types; None until the first item, without `columns`. Never changed in place."""
+        self._unseen = set(sink.columns or ())
+        """The columns that no item has had so far. Their names may be misspelt."""
+        self._was_seen = {name: partial(self._unseen.isdisjoint, [name]) for name in self._unseen}
+        """By column: the function that the run asks before it warns of the name."""
 
     # --- Rows ---
 
@@ -91,16 +98,51 @@ class TableDestination(ABC, Generic[D]):
         types = self.types or with_types([*map(str, fields)])  # the first item gives the columns, with "" as types
         if not types:
             raise ValueError("the item has no fields")
+        if self._unseen:
+            self._unseen.difference_update(fields)
+        if fields.keys() != types.keys():
+            fields = self._fitted(item, fields, types)
         values = values_of(fields, tuple(types), sink.key, all_fields=sink.columns is None)
         row = tuple(self._cells(values))
         self.types = self._types_after(types, values)
         return row
+
+    def _fitted(self, item: Any, fields: dict[str, Any], columns: Mapping[str, str]) -> dict[str, Any]:
+        """Return the fields, with None for the optional ones that are absent. Raises: ValueError for a new field."""
+        if self.sink.columns is None and (new := [name for name in fields if name not in columns]):
+            raise ValueError(
+                f"the field {show(new[0], 80)} has no column, because the first item lacked it; name all columns "
+                f"with columns=, and if the table exists without it, add it with ALTER TABLE"
+            )
+        # An object has all the fields of its class, and a mapping without any column is no row of this table.
+        if not isinstance(item, Mapping) or columns.keys().isdisjoint(fields):
+            return fields
+        return fields | {name: None for name in columns if name not in fields and self._may_lack(item, name)}
+
+    def _may_lack(self, item: Any, name: str) -> bool:
+        """Return whether a field is optional. As for an expression, the run warns if no item turns out to have it."""
+        if name in self.sink.key:
+            return False
+        node_warnings = current_node_warnings() if name in self._unseen else None
+        return node_warnings is None or node_warnings.excuses(name, item, self._was_seen[name], is_nested=False)
 
     def rows(self, items: list[Any]) -> list[Row] | None:
         """Return the rows of a batch of plain dicts, or None if any item needs `row`. This is many times faster."""
         names = self.types
         if not names or set(map(type, items)) != {dict}:
             return None
+        if (rows := self._full_rows(items, names)) is not None:
+            self._unseen.clear()
+            return rows
+        if self._unseen or any(map(names.keys().isdisjoint, items)):
+            return None
+        if all(item.keys() >= names.keys() for item in items):  # so absent fields were not the reason
+            return None
+        nulls = dict.fromkeys(names)
+        return self._full_rows([nulls | item for item in items], names)
+
+    def _full_rows(self, items: list[dict[str, Any]], names: Mapping[str, str]) -> list[Row] | None:
+        """Return the rows of dicts that have all columns, with simple values; None if any dict is different."""
         if self.sink.columns is None and set(map(len, items)) != {len(names)}:  # an item has more or fewer fields
             return None
         try:

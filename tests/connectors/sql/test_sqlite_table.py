@@ -71,9 +71,13 @@ def test_every_item_is_a_row_of_the_columns_asked_for(path):
 
 
 def test_without_columns_the_fields_of_the_first_item_are_the_columns(path):
-    drive = Drive(SQLiteTable("table", path, "delays")).batch([Row("UA", 2.0), {"carrier": "AA"}, Row("DL", 3.0)])
+    class Other(NamedTuple):
+        carrier: str
+
+    items = [Row("UA", 2.0), {"carrier": "AA"}, Other("B6"), Row("DL", 3.0)]
+    drive = Drive(SQLiteTable("table", path, "delays")).batch(items)
     drive.finish()
-    assert rows(path) == [("UA", 2.0), ("DL", 3.0)]
+    assert rows(path) == [("UA", 2.0), ("AA", None), ("DL", 3.0)]
     assert [str(failure.error) for failure in drive.failures] == [wording("a field is missing")]
 
 

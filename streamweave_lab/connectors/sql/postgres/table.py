@@ -31,8 +31,10 @@ class PostgresTable(TableSink):
 
     **Items** are mappings, NamedTuples, dataclasses or pydantic models. `columns` names the fields to write, or maps
     them to SQL types such as {"delay": "REAL NOT NULL"}. Without it, the fields of the first item are the columns. The
-    table is created if it does not exist. An item that lacks a column or, without `columns`, has a further field leaves
-    by the port `error`. So does one that the database refuses. A generated column must not be among the sink's columns.
+    table is created if it does not exist. A generated column must not be among the sink's columns.
+
+    **Optional fields.** A field that a mapping lacks is NULL, as if it were None. An item leaves by the port `error` if
+    it lacks a key or all columns, if it has a further field and `columns` is not given, or if the database refuses it.
 
     **Types.** A new column without a type gets that of its first value: BIGINT, DOUBLE PRECISION, TIMESTAMPTZ, JSONB
     and so on, or TEXT if all values so far were None. Values are stored as a plain COPY or INSERT stores them, so

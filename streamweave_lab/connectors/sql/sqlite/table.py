@@ -34,8 +34,9 @@ class SQLiteTable(TableSink):
     them to SQL types such as {"delay": "REAL NOT NULL"}. Without it, the fields of the first item are the columns. The
     table is created if it does not exist. Times become ISO 8601 text, lists and objects become JSON, and NaN becomes
     NULL. Decimals become text, which keeps their digits; to order them as numbers, give the column the type NUMERIC.
-    An item that lacks a column or, without `columns`, has a further field leaves by the port `error`. So does one that
-    the database refuses.
+
+    **Optional fields.** A field that a mapping lacks is NULL, as if it were None. An item leaves by the port `error` if
+    it lacks a key or all columns, if it has a further field and `columns` is not given, or if the database refuses it.
 
     **Keys.** Without `key`, each item is a new row, and a resumed run deletes the rows that it wrote after its
     checkpoint, if their sources send them again. With `key`, one column or several, an item replaces the row with the
