@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime, time, timedelta
 
+from streamweave_lab.graph.items.date_formats import format_advice
 from streamweave_lab.graph.items.number_dates import EXCEL
 from streamweave_lab.graph.values.casting import TRUTH_WORDS
 
@@ -255,7 +256,7 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
         except ValueError:
             pass
     if date_format:
-        raise DateFormatError(f"does not fit date_format={date_format!r}")
+        raise DateFormatError(f"does not fit date_format={date_format!r}; it needs {format_advice(text)}")
     readings = set()
     if (match := _DATE.fullmatch(text)) and is_date(text):
         for order in _year_month_day(match, day_first):
@@ -271,8 +272,8 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
     if len(readings) == 1:
         return readings.pop()
     if readings:
-        raise AmbiguousError("may begin with the day or with the month; give date_format=, such as '%d/%m/%Y'")
-    raise DateFormatError("is not a date in a known form; give date_format=, such as '%d/%m/%Y'")
+        raise AmbiguousError(f"may begin with the day or with the month; give {format_advice(text)}")
+    raise DateFormatError(f"is not a date in a known form; give {format_advice(text)}")
 
 
 def _year_month_day(match: re.Match[str], day_first: bool | None) -> list[tuple[int, int, int]]:

@@ -449,6 +449,8 @@ class RowTypes:
                 f"; correct the cell, or give missing=[{cell.strip()[:80]!r}] if it stands for no value, "
                 f"or types={{{name!r}: str}} if the column is text"
             )
+        elif column.is_guessed and isinstance(error, cell_values.DateFormatError) and self._spelling.date_format:
+            hint = f"; if the given format is for another column, keep this one as text with types={{{name!r}: str}}"
         return f"column {name!r}: {cell[:80]!r} {error}{hint}"
 
     def convert_columns(self, columns: Sequence[Sequence[str]]) -> list[Any] | None:

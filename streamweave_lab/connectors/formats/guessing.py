@@ -58,6 +58,10 @@ def guess_kind(texts: set[str], spelling: Spelling, use: Use = Use.NONE) -> str:
         return "int" if all(text.strip("+-−()").isdecimal() for text in shapes) else "float"
     if all(map(cell_values.is_date, texts)):
         return "datetime" if any(":" in text for text in texts) else "date"
+    if date_format and Use.TIME in use:  # ISO 8601 is read beside any format
+        others = [text for text in texts if not cell_values.is_iso(text)]
+        if others and cell_values.fit_format(others, date_format, is_time=True):
+            return "datetime"
     # Further words, such as "yes", count only if the graph takes the column as true or false.
     truths = cell_values.TRUTH if Use.TRUTH in use else ("true", "false")
     return "bool" if all(text.lower() in truths for text in texts) else "str"

@@ -1,12 +1,13 @@
 """Rewrite the dates in JSON objects to ISO 8601, so that the JSON sources accept the same dates as CSV.
 
 `{"at": "31.12.2026 17:00"}` becomes `{"at": "2026-12-31T17:00:00"}`. A source calls `learn` with the first objects of
-a file, and then `in_iso` for each object that needs it, before the object is converted to the user's class.
+a file, and then `in_iso` for each object that needs it, before the object is converted to the user's class. If
+the class still refuses it, `as_cells` reads the rarer forms.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from datetime import date, datetime, time
 from typing import Any
 
@@ -15,43 +16,69 @@ from streamweave_lab.connectors.formats.adapters import members_of
 from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.record_types import fields_of
 from streamweave_lab.connectors.formats.table_findings import TableFindings
+from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.uses import NO_USES, Use
 
 _MIN_ISO_OBJECTS = 20
 """`learn` stops after this many objects if none has a date in another form."""
+_KINDS = (datetime, date, time)
+
+
+def split_types(source: object, types: Any) -> tuple[Any, dict[str, type]]:
+    """Return the `types=` of a JSON source as the class of its items, and the types by field. Raises: GraphError."""
+    if not isinstance(types, Mapping):
+        return types, {}
+    for name, kind in types.items():
+        if not isinstance(name, str) or kind not in _KINDS:
+            raise GraphError(
+                f"{source!r}: types= has {kind!r} for {name!r}; for JSON it maps names only to datetime, date or time, "
+                f"so give a class as types=, or convert the field with sw.col(…).cast(…)"
+            )
+    return None, dict(types)
 
 
 class JSONDates:
     """Rewrites the dates of one file.
 
     If `types` is a class, its fields of type date or datetime are rewritten. Without a class, only the field of the
-    event time is rewritten: the one that the source's `time=` names. `time_function` is that argument.
+    event time is rewritten: the one that the source's `time=` names. `time_function` is that argument. The fields
+    in `given` come from a mapping in `types=`, and become objects of their types.
     """
 
-    def __init__(self, types: Any = None, time_function: object = None, date_format: str | None = None) -> None:
+    def __init__(
+        self,
+        types: Any = None,
+        time_function: object = None,
+        date_format: str | None = None,
+        given: Mapping[str, type] | None = None,
+    ) -> None:
         # Find the names of the fields from which `time_function` reads a date or time.
         use_by_field = NO_USES.with_time(time_function).by_name
         time_fields = [name for name, use in use_by_field.items() if Use.TIME in use]
         self._kind_by_field: dict[str, type] = {}
+        """The fields that `in_iso` rewrites."""
+        self._declared = dict(given or {})
+        """The fields that the user has declared as dates or times."""
         self._is_typed = isinstance(types, type) and types is not list  # `list` has no fields
         if self._is_typed:
             for field in fields_of(types):
                 members = members_of(field.kind)  # the types that the annotation allows
-                if str not in members and (datetime in members or date in members):
-                    self._kind_by_field[field.column] = datetime if datetime in members else date
+                if str not in members and (kinds := [kind for kind in _KINDS if kind in members]):
+                    self._declared[field.column] = kinds[0]
         else:
             # `time=` may name two fields; the second has the time of day.
             self._kind_by_field = dict.fromkeys(time_fields[:1], datetime)
+        self._kind_by_field |= {name: kind for name, kind in self._declared.items() if kind is not time}
         self._date_format = date_format
         self.day_first: bool | None = None
         """Whether 01/02/2026 begins with the day; None if nothing proves either order."""
-        self.is_needed = bool(date_format and self._kind_by_field)
+        self.is_needed = bool(given or (date_format and self._kind_by_field))
         """Whether each object needs `in_iso`. If False, it is tried only for an object that the class has refused."""
 
     @property
     def has_fields(self) -> bool:
         """Whether any field may have a date."""
-        return bool(self._kind_by_field)
+        return bool(self._kind_by_field or self._declared)
 
     def learn(self, objects: Iterable[dict[str, Any]], findings: Findings, path: str) -> None:
         """Find in the first objects of a file whether they have dates that are not ISO, and whether the day is first.
@@ -59,19 +86,22 @@ class JSONDates:
         `findings` has what all files of the source have shown so far. The date orders of the file `path` are added.
         """
         texts: set[str] = set()  # the values of date fields that are not ISO
+        sample = []
         for number, each in enumerate(objects, 1):
+            sample.append(each)
             cells = [each.get(name) for name in self._kind_by_field]
             texts.update(cell.strip() for cell in cells if type(cell) is str and not cell_values.is_iso(cell))
             if number >= _MIN_ISO_OBJECTS and not texts and None not in cells:
                 break
         if not self._is_typed:  # a class may have a validator that wants the text as it is
             self.is_needed |= any(map(cell_values.is_date, texts))
-        # This file's own dates decide the order of day and month. If they prove none, the source's other files do.
+        # This file's own dates decide the order of day and month. If they prove none, the source's other files do,
+        # and at last the other fields.
         other_files = TableFindings(findings, path)
         proven: set[bool] = set()  # True stands for day first, and False for month first
         for separator, in_this_file in cell_values.date_orders(texts).items():
             in_all_files = other_files.date_orders(separator, in_this_file)
-            proven |= in_this_file or in_all_files
+            proven |= in_this_file or in_all_files or _orders_in(sample, separator)
         self.day_first = proven.pop() if len(proven) == 1 else None
 
     def in_iso(self, value: Any) -> Any:
@@ -89,10 +119,43 @@ class JSONDates:
                     value[name] = (moment.date() if is_day else moment).isoformat()
         return value
 
+    def as_cells(self, value: Any) -> Any:
+        """Read the declared fields in place as CSV would, after `in_iso`. Raises: ValueError, which names the field."""
+        for name, kind in self._declared.items():
+            if type(value) is dict and (cell := value.get(name)) is not None:
+                try:
+                    value[name] = self._cell_value(cell, kind)
+                except ValueError as error:
+                    raise ValueError(f"field {name!r}: {str(cell)[:80]!r} {error}") from None
+        return value
+
+    def _cell_value(self, cell: object, kind: type) -> object:
+        """Return the date or time in a field, or None for a missing one. A class gets it as ISO text."""
+        if self._is_typed and type(cell) is not str:  # the class decides what a number means
+            return cell
+        if (text := str(cell).strip()) in cell_values.MISSING:
+            return None
+        found: date | time
+        found = cell_values.read_time(text) if kind is time else cell_values.read_moment(text, None, self.day_first)
+        if kind is date and isinstance(found, datetime):
+            if found.time() != time():
+                raise ValueError("has a time of day, but the field is a date")
+            found = found.date()
+        return found.isoformat() if self._is_typed else found
+
     def _text_of(self, cell: object) -> str | None:
         """Return the text of a value that should be read as a date; None for one that stays as it is."""
         if self._date_format and type(cell) in (str, int, float):
-            return str(cell).strip() or None
+            text = str(cell).strip()
+            return None if text in cell_values.MISSING else text
         if type(cell) is not str or not cell_values.is_date(text := cell.strip()):
             return None
         return text if self._is_typed or not cell_values.is_iso(text) else None
+
+
+def _orders_in(objects: list[dict[str, Any]], separator: str) -> set[bool]:
+    """Return the orders of day and month that the dates in all fields prove."""
+    if separator == ".":  # such dates begin with the day, unless their own field proves otherwise
+        return set()
+    texts = {cell.strip() for each in objects for cell in each.values() if type(cell) is str}
+    return cell_values.date_orders(texts).get(separator, set())

@@ -103,7 +103,7 @@ class JSONRows:
             if self._dates.is_needed:
                 value = self._dates.in_iso(value)
             return (
-                with_added(value, self._added)
+                with_added(self._dates.as_cells(value), self._added)
                 if self._typed is None
                 else self._convert_or_retry_dates(self._typed, value)
             )
@@ -118,7 +118,17 @@ class JSONRows:
         except ValueError:
             if not self._dates.has_fields:
                 raise
-        return typed.convert(self._dates.in_iso(value))
+        if not self._dates.is_needed:  # or else they are rewritten already
+            value = self._dates.in_iso(value)
+        try:
+            return typed.convert(value)
+        except ValueError as refusal:
+            # This comes last, because a validator of the class may want such texts as they are.
+            try:
+                value = self._dates.as_cells(value)
+            except ValueError as error:
+                raise ValueError(f"{refusal}; {error}") from None
+        return typed.convert(value)
 
     def learn_dates(self, texts: Iterable[str], findings: Findings, path: str) -> None:
         """Find how the first values of a file write their dates."""

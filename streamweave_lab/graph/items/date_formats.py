@@ -1,12 +1,15 @@
 """Check a `date_format=`. strptime takes many formats from which it gets wrong times without an error.
 
 It ignores %p beside %H, reads the month in "%Y-%M-%d" as minutes, and takes January for a month that is not given.
-Every node that has a `date_format=` calls `check_date_format` when it is made.
+Every node that has a `date_format=` calls `check_date_format` when it is made. Errors about a text that is no known
+date call `format_advice`, which finds the formats that read it.
 """
 
 from __future__ import annotations
 
 import re
+from contextlib import suppress
+from datetime import datetime
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.items.number_dates import EXCEL
@@ -31,6 +34,23 @@ _NEEDS = (
     ("UW", "aAwudj", "a week but no weekday (%w)"),
 )
 """Each has directives that mean nothing without one of some others, and the words for that."""
+_LONGEST_DATE = 60
+_WORDS = (
+    (r"\b[a-z]{3,6}day\b", "%A"),
+    (r"\b(mon|tue|wed|thu|fri|sat|sun)\b", "%a"),
+    (r"january|february|march|april|june|july|august|september|october|november|december", "%B"),
+    (r"jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec", "%b"),
+    (r"[ap]m\b", "%p"),
+    (r"(?<=\d)z$|\+\d\d:?\d\d\b", "%z"),
+    (r"(:[\d.,]+ ?|\s)-\d\d:?\d\d\b", r"\1%z"),
+)
+"""The patterns of those parts of a date that are not plain numbers, and their directives."""
+_ORDERS = ("Ymd", "dmY", "mdY", "dmy", "mdy", "ymd", "mdHMSY", "mY")
+"""The usual orders of the numbers in a date. Those of the time of day follow."""
+_DOUBTFUL = re.compile(
+    r"\+|(?<![.,:])%f|:%M(?!:)[^%]*%S|(?<![%a-zA-Z])(?!at |[Thms]\b|[A-Z]{3,5}\b)[a-zA-Z]|%.[a-z]{2}"
+)
+"""In a format: an offset that is taken for seconds, or a word such as "p.m." whose meaning would be lost."""
 
 
 def check_date_format(
@@ -63,6 +83,40 @@ def check_date_format(
         )
     if reads_event_time and "Z" in directives and "z" not in directives and str(zone) != "UTC":
         raise GraphError(f"{owner}: strptime ignores %Z; write the zone's letters in date_format=, and give zone=")
+
+
+def format_advice(text: str) -> str:
+    """Return the words for the `date_format=` that reads a text. If it has several meanings, all are offered."""
+    formats = _formats_of(text.strip()) if len(text) <= _LONGEST_DATE else []
+    if not formats:
+        return "a date_format= that fits it, in the notation of strptime"
+    advice = f"date_format={' or '.join(map(repr, formats))}"
+    zone = re.search(r"\b[A-Z]{3,5}\b(?!%z)", formats[0])  # strptime only skips these letters
+    return f"{advice} (with the zone= that {zone[0]} stands for)" if zone else advice
+
+
+def _formats_of(text: str) -> list[str]:
+    """Return the usual formats in which a text is a date with a year."""
+    shape = text.replace("%", "%%")
+    for pattern, directive in _WORDS:
+        shape = re.sub(pattern, directive, shape, count=1, flags=re.IGNORECASE)
+    numbers = re.findall(r"\d+", shape)
+    first, *separators = re.split(r"\d+", shape)
+    formats = []
+    for order in _ORDERS:
+        letters = order.replace("m", "") if "%b" in shape.lower() else order
+        letters += "HMSf" if len(order) == 3 else ""
+        by_letter = dict(zip(letters, numbers, strict=False))
+        # Two numbers such as 10:30 are hardly a year and a month.
+        has_short_year = len(by_letter.get("y", "")) == 2 and "d" in by_letter and ":" not in separators[:2]
+        if len(by_letter) == len(numbers) and (has_short_year or len(by_letter.get("Y", "")) == 4):
+            found = first + "".join(map("%{}{}".format, letters, separators))
+            found = found.replace("%H", "%I") if "%p" in found else found
+            with suppress(ValueError, GraphError):
+                datetime.strptime(text, found)
+                check_date_format(None, found, reads_event_time=True, zone=None)
+                formats.append(found)
+    return [each for each in dict.fromkeys(formats) if not _DOUBTFUL.search(each)]
 
 
 def _flaw(directives: list[str]) -> str | None:

@@ -17,6 +17,7 @@ from typing import Any, SupportsFloat
 
 from streamweave_lab.clock import SYSTEM_CLOCK, UTC_EPOCH
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.items.date_formats import format_advice
 from streamweave_lab.graph.items.number_dates import digits_format
 from streamweave_lab.showing import show
 
@@ -24,7 +25,8 @@ UNITS = {"milliseconds": 1_000, "microseconds": 1_000_000, "nanoseconds": 1_000_
 """The units that are mistaken for seconds, and how many of each make a second."""
 
 _ADD_ZONE = 'beside time=, give the zone in which it was recorded, such as zone="UTC"'
-
+_CAST = "if it counts seconds, give time=sw.col(…).cast(float), and if it is a date, give date_format="
+_WHERE_FORMAT = "beside time=NAME (in a SetTime if the source lacks that option, or the field is nested or typed str)"
 
 _EARLIEST_LIKELY = 1e8
 """Seconds since 1970: a day in 1973. Another unit is only suspected if it gives a later date."""
@@ -59,9 +61,8 @@ def from_iso(text: str) -> datetime:
     if not is_number:  # Python would take some numbers for a date and an hour
         with suppress(ValueError):
             return datetime.fromisoformat(text.strip())
-    parse = "parse it in a function, as with datetime.strptime, or with the date_format= of a SetTime"
-    remedy = "return float(…) of it" if is_number else parse
-    raise ValueError(f'the event time {show(text, 80)} is not ISO text such as "2024-03-01T12:00:00"; {remedy}')
+    remedy = _CAST if is_number else f"give {format_advice(text)} {_WHERE_FORMAT}"
+    raise ValueError(f"the event time {show(text, 80)} is not ISO text; {remedy}")
 
 
 def event_times(

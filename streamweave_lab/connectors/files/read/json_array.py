@@ -27,7 +27,7 @@ from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.records.batches import Records, bad_record
 from streamweave_lab.connectors.files.read.records.source import RecordSource
-from streamweave_lab.connectors.formats.json_dates import JSONDates
+from streamweave_lab.connectors.formats.json_dates import JSONDates, split_types
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
@@ -58,7 +58,7 @@ class JSONArray(RecordSource):
 
     - `path` is a file, folder, pattern or URL. With `follow`, new files are read as they arrive.
     - `key` says where the array is inside an object: "items", "data.items", or a list of keys if one has a dot.
-    - `types` is a dataclass, TypedDict, Struct or pydantic model for the elements.
+    - `types` is a dataclass, TypedDict, Struct or pydantic model for the elements, or a mapping as for `JSONLines`.
     - Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`, and dates as for `JSONLines`.
 
     An element that does not fit `types` leaves by `error`. So does one that is not JSON, if its quotes and brackets are
@@ -72,7 +72,7 @@ class JSONArray(RecordSource):
         path: Paths,
         *,
         key: str | Sequence[str] | None = None,
-        types: type | None = None,
+        types: type | Mapping[str, type] | None = None,
         date_format: str | None = None,
         encoding: str | None = None,
         follow: bool = False,
@@ -104,6 +104,7 @@ class JSONArray(RecordSource):
             "a".encode(encoding or "utf-8")
         except LookupError:
             raise GraphError(f'{self!r}: the encoding {encoding!r} is unknown; give one such as "cp1252"') from None
+        types, self._date_types = split_types(self, types)
         check_types(self, types)
         self.key = key
         self.types = types
@@ -116,7 +117,8 @@ class JSONArray(RecordSource):
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
         """Yield the elements of one file in batches, always from its beginning. `name` and `start` are not used."""
         keys = self.key.split(".") if isinstance(self.key, str) else list(self.key or ())
-        rows = JSONRows(self.types, content.added_columns, JSONDates(self.types, self.time, self.date_format))
+        dates = JSONDates(self.types, self.time, self.date_format, self._date_types)
+        rows = JSONRows(self.types, content.added_columns, dates)
         with closing(content.chunks(stop)) as chunks:
             document = _Document(chunks, content.name, self.encoding, rows)
             document.enter(keys)

@@ -23,7 +23,7 @@ from streamweave_lab.connectors.formats.csv.plain_cells import types_problem
 from streamweave_lab.connectors.formats.encodings import GuessingParser
 from streamweave_lab.connectors.formats.guessing import clear_value, given_types_problem
 from streamweave_lab.connectors.formats.headers import HeaderOptions
-from streamweave_lab.connectors.formats.json_dates import JSONDates
+from streamweave_lab.connectors.formats.json_dates import JSONDates, split_types
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
 from streamweave_lab.connectors.formats.record_types import check_types, field_names, fields_of, with_added
 from streamweave_lab.connectors.formats.text_parser import TextParser
@@ -111,7 +111,8 @@ class JSONLines(FileSource[Value]):
     cp1252 is not detected. A file that is one array of objects fails the run, unless it is one line with a line end.
 
     Dates in the field of `time` and in the fields of `types` are read as by `CSV`, also with `date_format`. In a dict
-    they become ISO text.
+    they become ISO text. With a mapping such as `types={"at": datetime}`, items are dicts in which these fields are
+    objects of the type datetime, date or time.
 
     These rules for dates do not apply to nested fields. The field names of `types` must match the keys exactly. Without
     `types`, items are the values that `json.loads` returns. Use `JSONArray` for a file that holds one array.
@@ -122,7 +123,7 @@ class JSONLines(FileSource[Value]):
         name: str,
         path: Paths,
         *,
-        types: type[Value] | Literal["guess"] | None = None,
+        types: type[Value] | Mapping[str, type] | Literal["guess"] | None = None,
         date_format: str | None = None,
         encoding: str | None = None,
         follow: bool = False,
@@ -149,6 +150,7 @@ class JSONLines(FileSource[Value]):
             partitions=partitions,
             storage_options=storage_options,
         )
+        types, self._date_types = split_types(self, types)
         if types is not list:
             check_types(self, types)
         self._types = types
@@ -160,9 +162,8 @@ class JSONLines(FileSource[Value]):
             _declare_items(self, types)
 
     def _new_parser(self) -> TextParser[Value]:
-        return JSONLinesParser(
-            self._types, JSONDates(self._types, self.time, self.date_format), guess=not self.encoding
-        )
+        dates = JSONDates(self._types, self.time, self.date_format, self._date_types)
+        return JSONLinesParser(self._types, dates, guess=not self.encoding)
 
 
 class CSV(FileSource[Row], GivesColumns, GivesTexts):
