@@ -190,6 +190,14 @@ class Columns(InColumns, Sequence[Any]):
         """
         return self.block.array(name, self.places)
 
+    def example(self, name: str) -> Any:
+        """Return the first value of a field that is not null, as its row has it. There must be one."""
+        (first,) = self[:1].cells([name])[name]
+        if first is not None:
+            return first
+        index = pa.compute.indices_nonzero(self.array(name).is_valid())[0].as_py()
+        return self[index:].example(name)
+
     def table(self, names: Sequence[str] | None = None) -> Any:
         """Return the `array` of these fields, or of all, as an Arrow record batch. Raises: NeedsRows."""
         names = self.names if names is None else names

@@ -84,8 +84,7 @@ def _form_of(columns: Columns, name: str, array: Any) -> TimeForm | None:
         return None
     if isinstance(columns.block, ArrowBlock):
         return columns.block.forms.get(name)
-    index = pa.compute.indices_nonzero(array.is_valid())[0].as_py() if array.null_count else 0
-    (example,) = columns[index : index + 1].cells([name])[name]
+    example = columns.example(name)
     is_of_pandas = type(example) is getattr(sys.modules.get("pandas"), "Timestamp", None)
     if is_of_pandas or type(example) is datetime:
         with suppress(ValueError):  # Arrow has no name for the zone

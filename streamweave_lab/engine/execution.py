@@ -27,6 +27,7 @@ from weakref import finalize, proxy, ref
 from streamweave_lab.clock import Clock
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
+from streamweave_lab.engine.core.columns.plan import Audience
 from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge
 from streamweave_lab.engine.core.interfaces import (
     NO_ITEM,
@@ -96,6 +97,7 @@ class Execution:
         where: str,
         loop: asyncio.AbstractEventLoop | None,
         batch_size: int | None = None,
+        audience: Audience = "viewers",
     ) -> None:
         self.graph = graph
         self.name = graph.name
@@ -110,7 +112,9 @@ class Execution:
         self._nodes_to_renew = [*graph] if graph.cluster_run is None else []
         for node in self._nodes_to_renew:
             note_first_values(node)
-        self.core = Core(graph, [copy.copy(node) for node in graph], clock, host, batch_size, config)
+        self.core = Core(
+            graph, [copy.copy(node) for node in graph], clock, host, batch_size, config, has_store=has_store
+        )
 
         # For those who watch the run
         self.secrets = Secrets()

@@ -149,13 +149,16 @@ class Facts(NamedTuple):
     """Whether it lets only so many items pass in a given time."""
     makes_calls: bool = False
     """Whether the engine calls its function for it, with its batches, rate and attempts. Such a node is a `Call`."""
+    table_library: str | None = None
+    """The library of the tables that its function gets, if it does. Such a node is a `MapBatches`."""
 
     # --- Where items come from, and where they stay. ---
 
     keeps: Literal["all", "latest", "best", "count"] | None = None
     """What it keeps in memory as its result.
 
-    Its `contents` then are a list; a dict of items by key; a dict of (scores, items) by key, worst first; or a number.
+    Its `contents` then are a sequence; a dict of items by key; a dict of (scores, items) by key, worst first; or a
+    number.
     """
     contents: Callable[[], Any] = lambda: None
     """Returns what it `keeps`, or the items that a source was given; None if there is no such thing yet."""

@@ -29,6 +29,8 @@ class Wanted(NamedTuple):
     """Whether a later node needs rows, so that the items which pass the Filters are converted with all their fields."""
     stored: frozenset[str] | None = frozenset()
     """The columns that nodes keep or write as Arrow arrays; None for all."""
+    only: frozenset[str] | None = None
+    """If set, nobody can see any other column, so the source need not read it."""
 
 
 class InColumns:
@@ -46,6 +48,8 @@ class OnColumns:
 
     _columns_problem: str | None = None
     """Why the latest batch that could have been columns was handled as rows. The Status shows it."""
+    _rows_instead = 0
+    """How many items it has given or got as rows, although it is on columns."""
 
 
 class GivesColumns(OnColumns):
@@ -105,6 +109,18 @@ def as_rows(batch: Batch) -> Batch:
     rows.read_at = batch.read_at
     rows.sent_at = batch.sent_at
     return rows
+
+
+def times_of_results(results: Any, times: Any, failed: Collection[int]) -> Any:
+    """Return the event times for the results of a batch's first items, of which those at `failed` have none."""
+    if times is None:
+        return None
+    if not isinstance(results, InColumns):
+        times = list(times)
+    if not failed:
+        return times[: len(results)]
+    kept = [index for index in range(len(times)) if index not in failed][: len(results)]
+    return [*map(times.__getitem__, kept)] if isinstance(times, list) else times.at(kept)
 
 
 class NeedsRows(Exception):  # noqa: N818 - it is not an error

@@ -152,6 +152,7 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         "ends": servers_and_guarantees(summary),
         "behind": source_lags(summary),
         "columns": summary.columns_notes,
+        "costly_rows": summary.columns_advice,
         "counts": _counts(summary),
         "disorder": [each.text for each in mixed_by_shards(status)]
         + [

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.combining.enrich import Enrich
     from streamweave_lab.operators.combining.join import IntervalJoin, WindowJoin
     from streamweave_lab.operators.combining.merge import Merge, Zip
+    from streamweave_lab.operators.frames.map_batches import MapBatches
     from streamweave_lab.operators.keyed.keyed_step import KeyedStep, Timer
     from streamweave_lab.operators.keyed.per_key import PerKey
     from streamweave_lab.operators.map import Filter, FlatMap, Map, MapAsync
@@ -77,6 +78,7 @@ __all__ = [
     "Lookup",
     "Map",
     "MapAsync",
+    "MapBatches",
     "Merge",
     "Pane",
     "PerKey",
@@ -120,6 +122,7 @@ _NAMES_BY_MODULE = {
     "combining.join": ("IntervalJoin", "WindowJoin"),
     "keyed.keyed_step": ("KeyedStep", "Timer"),
     "set_time": ("SetTime",),
+    "frames.map_batches": ("MapBatches",),
     "map": ("Filter", "FlatMap", "Map", "MapAsync"),
     "combining.merge": ("Merge", "Zip"),
     "keyed.per_key": ("PerKey",),

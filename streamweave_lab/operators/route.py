@@ -15,17 +15,18 @@ from typing import TYPE_CHECKING, Any, Generic, overload
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import Facts, Read
-from streamweave_lab.graph.fields.picking import is_named, predicate_of
+from streamweave_lab.graph.fields.picking import expression_of, is_named, predicate_of
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_function
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import each_item, item_failure, with_times
 from streamweave_lab.graph.node import Node, Step
+from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import In, Inlet, Out, T, named_outputs
 from streamweave_lab.operators.function_base import NOT_VALUES, FunctionNode, check_value, refusing_coroutines
 from streamweave_lab.typehints import signature_of
 
 
-class Route(Node, Inlet[T], TakesSettings, Generic[T]):
+class Route(Node, Inlet[T], TakesSettings, TakesColumns, Generic[T]):
     """Sends each item, with its event time, by the port of the first predicate that is true for it.
 
         parity = sw.Route("parity", even=lambda n: n % 2 == 0)
@@ -103,6 +104,25 @@ class Route(Node, Inlet[T], TakesSettings, Generic[T]):
             if not batch.items:
                 return
         self.send("rest", batch.items, batch.times)
+
+    def _ports_with_columns(self) -> tuple[str, ...]:
+        return (*self._predicates, "rest")
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        import numpy as np
+
+        from streamweave_lab.columns.evaluation import rows_where
+
+        rest = np.arange(len(columns))
+        rows_by_port = {}
+        for port, predicate in self._predicates.items():
+            if len(rest):
+                expression: Any = expression_of(predicate)
+                passing = rows_where(expression, columns.at(rest) if rows_by_port else columns)
+                rows_by_port[port] = rest.take(passing)
+                rest = np.delete(rest, passing)
+        for port, rows in (rows_by_port | {"rest": rest}).items():  # only now, because a predicate may need rows
+            self.send(port, columns.at(rows), times and times.at(rows))
 
     def _split(self, predicate: Callable[[Any], object], batch: Batch) -> tuple[Batch, Batch]:
         """Return the items for which `predicate` is true, and the others. Reject those on which it raises."""

@@ -20,17 +20,18 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import NotRunningError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read, State
-from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.picking import Names, expression_of, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra
+from streamweave_lab.operators.collected.items import CollectedItems, CollectedTable
 from streamweave_lab.operators.contents.facts import Held, Item
 from streamweave_lab.operators.function_base import NOT_VALUES, C, FunctionNode, check_value, is_async
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.expiry import ExpiringNode, keyed_state
-from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
+from streamweave_lab.operators.keyed.table import HasTables, Table
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.restoring import own_dict
@@ -48,7 +49,7 @@ else:
     T = TypeVar("T", bound=Any)
 
 
-class Collect(Sink[T], Tabular, HasTables, Divisible, Generic[T]):
+class Collect(Sink[T], Tabular, HasTables, Divisible, TakesColumns, Generic[T]):
     """Keeps every item in the list `items`.
 
         run = sw.Graph("g", sw.Replay("numbers", [1, 2]) >> sw.Collect("all")).run_to_end()
@@ -58,30 +59,45 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, Generic[T]):
 
     `run["all"].to_pandas()` returns the items so far, even while the run continues. With the extra `tables`, Polars and
     DuckDB read the node directly: `polars.DataFrame(run["all"])`. `Latest` and `TopK` can be read in the same ways.
+
+    Without a store, the rows of a table stay in columns until you first read `items`. So `to_pandas()` is much faster.
     """
 
     guarantee = "effectively once"
-    _items: list[T] | None = None
+    _stores_fields = True
+    _collected: CollectedItems | None = None
     """None until a run opens the sink."""
-    _item_table: GrowingList | None = None
-    """Wraps `_items`, so that a checkpoint can write only the new ones."""
+    _item_table: CollectedTable | None = None
+    """Wraps `_collected`, so that a checkpoint can write only the new ones."""
 
     spread = "anywhere"
 
     @property
     def items(self) -> list[T]:
         """The items in the order in which they arrived. Raises: NotRunningError on a drawing."""
-        if self._items is None:
+        return self._opened_items().as_list()
+
+    def _opened_items(self) -> CollectedItems:
+        if self._collected is None:
             raise NotRunningError(self.name, "items")
-        return self._items
+        return self._collected
+
+    @property
+    def _items(self) -> list[T] | None:
+        """The list, as subclasses know it."""
+        return None if self._collected is None else self._collected.as_list()
+
+    @_items.setter
+    def _items(self, items: list[T] | None) -> None:
+        self._collected = None if items is None else CollectedItems(items)
 
     def __streamweave_facts__(self) -> Facts:
         return Facts(
             reads=(),
             is_quick=True,
             keeps="all",
-            contents=lambda: self._items,
-            state=State(lambda: len(self._items or ()), "item", "use sw.Latest, or a sink that writes to a file"),
+            contents=lambda: self._collected,
+            state=State(lambda: len(self._collected or ()), "item", "use sw.Latest, or a sink that writes to a file"),
         )
 
     def opened(self) -> None:
@@ -90,7 +106,10 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, Generic[T]):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Keep the items."""
-        self.items.extend(batch.items)
+        self._opened_items().add_rows(batch.items)
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        self._opened_items().add_columns(columns)
 
     def gathered(self, parts: Sequence[Collect[T]]) -> Collect[T]:
         """Return a sink with the items of several shards."""
@@ -105,8 +124,8 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, Generic[T]):
 
     def _state_tables(self) -> Sequence[Table]:
         """Return the wrapper of the list, and make a new one if the list was replaced."""
-        if self._item_table is None or self._item_table.values is not self.items:
-            self._item_table = GrowingList(self.items)
+        if self._item_table is None or self._item_table.items is not self._collected:
+            self._item_table = CollectedTable(self._opened_items())
         return (self._item_table,)
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
@@ -118,7 +137,7 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, Generic[T]):
         self._items = list(state)
 
 
-class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
+class Latest(Sink[T], ExpiringNode, Tabular, TakesColumns, Generic[T]):
     """Keeps the last item of every key in the dictionary `items`.
 
         sw.Latest("board", key=lambda reading: reading.sensor)
@@ -183,6 +202,11 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
                     touch(key)
             except item_failure() as error:
                 self.reject(item, error)
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        from streamweave_lab.columns.last_rows import last_of_each_key
+
+        self.on_batch("in", Batch(last_of_each_key(expression_of(self._key), columns).tolist()))
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""

@@ -188,6 +188,7 @@ FIRST_NAMES: Final = {
     "operators.quantiles:quantiles": "streamweave_lab.operators.windows.folds.quantiles:quantiles",
     "operators.replay:Replay": "streamweave_lab.operators.replay.replay:Replay",
     "operators.retry:Retry": "streamweave_lab.operators.clocked.retry:Retry",
+    "operators.frames.map_batches:MapBatches": "streamweave_lab.operators.frames.map_batches:MapBatches",
     "operators.rolling.rolling:Rolling": "streamweave_lab.operators.rolling.rolling:Rolling",
     "operators.rolling.rolling:previous": "streamweave_lab.operators.rolling.rolling:previous",
     "operators.route:Route": "streamweave_lab.operators.route:Route",

@@ -218,6 +218,8 @@ class NodeStatus(_Document):
     """Whether it works on columns instead of single items."""
     columns_note: str | None = None
     """Of a table's source and the nodes after it: where rows begin, and why."""
+    columns_advice: str | None = None
+    """Of a node at which so many rows begin that it costs much: why, and what to write instead."""
     backlog_seconds: float | None = None
     """Of a source in splits: for how long the oldest item of its `backlog` has waited; 0 if none waits."""
     backlog_growth: float | None = None

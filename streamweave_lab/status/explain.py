@@ -41,6 +41,7 @@ QUESTIONS = {
     "frontier": "What holds the frontier?",
     "bottleneck": "What is the bottleneck?",
     "advice": "Which change should help?",
+    "rows": "Where do rows begin?",
     "profile": "Which line is slow?",
     "ready": "Is it ready?",
     "finding": "Which trouble comes slowly?",
@@ -72,7 +73,7 @@ class Explained:
         """Return the answers to one question.
 
         There is always a "frontier", a "bottleneck" and a "ready"; there is a "pause" if the run is paused, and
-        "finding", "lag", "losses", "late", "trouble", "checkpoint", "edited" and "advice" if something is wrong.
+        "finding", "lag", "losses", "late", "trouble", "checkpoint", "edited", "rows" and "advice" if something is wrong.
         """
         return tuple(each for each in self.explanations if each.question == question)
 
@@ -113,6 +114,7 @@ def explain(status: Status) -> Explained:
         *_explain_advice(offers, "silent"),
         bottleneck(status),
         *_explain_advice(offers, "slots"),
+        *_explain_rows(status),
         *_explain_ready(status),
         *_explain_trends(status),
         *_explain_pause(status),
@@ -140,6 +142,13 @@ def _explain_advice(offers: tuple[Advice, ...], cause: str) -> Iterator[Explanat
     for each in offers:
         if each.cause == cause:
             yield Explanation("advice", each.sentence, {"cause": cause, "node": each.node, "tuning": each.tuning})
+
+
+def _explain_rows(status: Status) -> Iterator[Explanation]:
+    """Return where the columns of a table become rows, if that costs much."""
+    for node in status.nodes:
+        if node.columns_advice:
+            yield Explanation("rows", node.columns_advice, {"cause": "rows instead of columns", "node": node.name})
 
 
 def _explain_trends(status: Status) -> Iterator[Explanation]:

@@ -200,8 +200,9 @@ def entries_of(node: Any, *, backwards: bool = False, start: int = 0) -> Iterato
     facts = facts_of(node)
     if facts.keeps == "all":
         items = facts.contents() or []
-        entries = ((index, None, items[index], None) for index in in_order(range(len(items))))
-    elif facts.keeps == "latest":
+        indexes = range(len(items))[:: -1 if backwards else 1][start:]  # so that the rows before are not made
+        return ((index, None, items[index], None) for index in indexes)
+    if facts.keeps == "latest":
         entries = ((key, key, item, None) for key, item in _pairs(facts.contents() or {}, backwards))
     elif facts.keeps == "best":
         rankings = _pairs(facts.contents() or {}, backwards)

@@ -28,6 +28,7 @@ export function header(store: Store, buttons: Element, outcome: Element, selecti
   const reasons = h("p", { class: "sw-reasons", tabindex: 0, role: "status", "aria-live": "polite" });
   const waits = h("p", { class: "sw-waiting", hidden: true }); // not announced, because it changes with every frame
   const unordered = h("p", { class: "sw-disorder", "data-tone": "warning", tabindex: 0, hidden: true }); // likewise
+  const rows = h("p", { class: "sw-costly-rows", tabindex: 0, hidden: true });
   const past = h("span", { class: "sw-past", hidden: true });
   const element = h(
     "div",
@@ -45,6 +46,7 @@ export function header(store: Store, buttons: Element, outcome: Element, selecti
     reasons,
     waits,
     unordered,
+    rows,
   );
   const update = () => {
     const { tone, word } = healthOf(store);
@@ -66,6 +68,10 @@ export function header(store: Store, buttons: Element, outcome: Element, selecti
     const unorderedNodes = counts.filter(({ field }) => field === "out_of_order").map(({ node }) => node);
     write(unordered, naming(disorder.join(" · "), unorderedNodes));
     setVisible(unordered, disorder.length > 0);
+    const costly = store.summary.costly_rows ?? {};
+    const sentences = Object.values(costly).map((text) => `${capital(text)}.`);
+    write(rows, naming(sentences.join(" "), Object.keys(costly)));
+    setVisible(rows, sentences.length > 0);
   };
   return { element, update };
 }

@@ -109,6 +109,8 @@ export interface Summary {
   behind?: Record<string, number>;
   /** By node: whether it works on columns, where rows begin, and why. */
   columns?: Record<string, string>;
+  /** By node at which rows cost much: why they begin there, and what to write instead. */
+  costly_rows?: Record<string, string>;
   /** The counters that only some nodes have, where they are not 0. */
   counts?: { node: string; field: string; count: number; text: string }[];
   /** A sentence for each node with timers that has taken items out of order. */

@@ -41,7 +41,7 @@ def fields_sent(plan: SpreadPlan, exchange: EdgePlan) -> frozenset[str] | str:
         nodes.append(end := _StandIn(exchange_name(each.edge)))
         end.fields = _fields_wanted(plan, each)
         edges.append(Edge(each.edge.source, end.in_))
-    has_columns = exchange_name(exchange.edge) in ColumnPlan(nodes, edges).on_columns
+    has_columns = exchange_name(exchange.edge) in ColumnPlan(nodes, edges, "store").on_columns
     return fields if has_columns else f"{exchange.edge.source.node.name} sends rows"
 
 

@@ -94,6 +94,10 @@ def runner_class(core: Turns, node: Node) -> type[NodeRunner]:
         from streamweave_lab.engine.core.runners.pool_map import WorkersRunner  # processes are rare, and slow to import
 
         return WorkersRunner
+    if core.clock is SYSTEM_CLOCK and facts_of(node).table_library:
+        from streamweave_lab.engine.core.columns.frames import FramesRunner  # as slow to import
+
+        return FramesRunner
     if isinstance(node, FlatMap) and node._streams:
         return StreamingRunner
     if node.awaits and facts_of(node).makes_calls:

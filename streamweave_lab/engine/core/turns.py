@@ -25,7 +25,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.admission import Admission
 from streamweave_lab.engine.core.barriers import BarrierTracker
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
-from streamweave_lab.engine.core.columns.plan import ColumnPlan
+from streamweave_lab.engine.core.columns.plan import Audience, ColumnPlan
 from streamweave_lab.engine.core.data_warnings import DataWarnings
 from streamweave_lab.engine.core.event_time import downtime
 from streamweave_lab.engine.core.event_time.item_watermarks import ItemWatermarks
@@ -82,9 +82,12 @@ class Core(BarrierTracker):
         host: Host,
         batch_size: int | None = None,
         config: Config | None = None,
+        *,
+        audience: Audience = "viewers",
     ) -> None:
         super().__init__(host, len(nodes))
         self.graph = graph
+        self._audience = audience
         self.clock = clock
         self.batch_size = batch_size
         self.held_clock = HeldClock(clock)
@@ -172,7 +175,7 @@ class Core(BarrierTracker):
         return create_runner(self, index, node)
 
     def _plan_columns(self, nodes: Sequence[Node]) -> ColumnPlan:
-        return ColumnPlan(nodes, self.graph.edges)
+        return ColumnPlan(nodes, self.graph.edges, self._audience)
 
     def _finish_wiring(self) -> None:
         """Set up what needs all channels: work on columns, watchers, and fused chains."""

@@ -69,7 +69,7 @@ class Measurement(NamedTuple):
 
 def works_in_processes(runner: NodeRunner) -> bool:
     """Return whether the node's function is called in processes of its own."""
-    return isinstance(runner, WorkersRunner) and runner.map.on == "processes"
+    return isinstance(runner, WorkersRunner) and runner.has_processes
 
 
 async def measure(run: Execution, runner: NodeRunner, seconds: float) -> Measurement:

@@ -14,6 +14,7 @@ from math import inf
 
 from streamweave_lab.config.model import Config, has_file, live_fields_of
 from streamweave_lab.config.tuning import Arguments
+from streamweave_lab.engine.core.columns.advice import advice_on_rows
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.execution import Execution
@@ -130,6 +131,7 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> NodeReader:
         losses=(*read_losses(core), *status.earlier_losses),
         splits=estimates.splits,
         columns_notes=core.columns.notes(),
+        columns_advice=advice_on_rows(core, status.uptime),
         servers=run.outside.servers(run),
         deliveries=run.outside.deliveries(run),
         counts={runner.node.name: declared_counts(runner) for runner in core.runners},

@@ -174,6 +174,7 @@ class NodeReader:
             splits=splits,
             on_columns=node.name in run.core.columns.on_columns,
             columns_note=summary.columns_notes.get(node.name),
+            columns_advice=summary.columns_advice.get(node.name),
             backlog_seconds=longest_wait(splits.lags) if splits else None,
             backlog_growth=backlog_growth,
             server=summary.servers.get(node.name),

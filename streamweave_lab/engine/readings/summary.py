@@ -32,6 +32,7 @@ class Summary(NamedTuple):
     """The files or partitions that a source reads."""
     columns_notes: Mapping[str, str]
     """The note of a node about its work on columnar batches."""
+    columns_advice: Mapping[str, str]
     servers: Mapping[str, ServerStatus]
     deliveries: Mapping[str, Delivery]
     """The delivery guarantee of a source or sink, such as "at least once"."""
@@ -50,6 +51,7 @@ def summary_of(status: Status) -> Summary:
         losses=(*status.own_losses, *status.earlier_losses),
         splits=splits_of(status),
         columns_notes={node.name: node.columns_note for node in status.nodes if node.columns_note},
+        columns_advice={node.name: node.columns_advice for node in status.nodes if node.columns_advice},
         servers={node.name: node.server for node in status.nodes if node.server},
         deliveries={node.name: node.delivery for node in status.nodes if node.delivery},
         counts={node.name: {each.field: getattr(node, each.field) for each in DECLARED} for node in status.nodes},

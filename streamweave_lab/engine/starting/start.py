@@ -31,6 +31,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.checkpoints.commit_calls import STORE
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, StoreWriter
+from streamweave_lab.engine.core.columns.plan import Audience
 from streamweave_lab.engine.core.failures.memory_reserve import hold_reserve
 from streamweave_lab.engine.core.interfaces import Host
 from streamweave_lab.engine.event_loop import in_kernel, scheduler_of
@@ -108,7 +109,8 @@ def open_shard(
     clock = clock_of(loop)
     where = "virtual" if isinstance(loop, VirtualLoop) else "loop"
     host = host or scheduler_of(loop, clock)
-    run = LocalRun(Execution(graph, config, clock, host, where=where, loop=loop, batch_size=batch_size), writer)
+    execution = Execution(graph, config, clock, host, where=where, loop=loop, batch_size=batch_size, audience="store")
+    run = LocalRun(execution, writer)
     assert run.checkpointer is not None  # noqa: S101 - it has a writer
     run.checkpointer.gate = gate
     if observer is not None:
@@ -145,7 +147,21 @@ class StartOptions:
         self, clock: Clock, host: Host, loop: asyncio.AbstractEventLoop | None, batch_size: int | None = None
     ) -> LocalRun:
         """Return a run that gets its turns from `host`, not started yet."""
-        execution = Execution(self.graph, self.config, clock, host, where=self.where, loop=loop, batch_size=batch_size)
+        audience: Audience = "viewers"
+        if self.checkpointing.store is not None:
+            audience = "store"
+        elif loop is None and not self.graph.supervise:
+            audience = "nobody"
+        execution = Execution(
+            self.graph,
+            self.config,
+            clock,
+            host,
+            where=self.where,
+            loop=loop,
+            batch_size=batch_size,
+            has_store=has_store,
+        )
         run = LocalRun(execution, self.checkpointing.checkpoints(in_real_time=clock is SYSTEM_CLOCK))
         # A queue is a source into which the user's code puts items. It outlives the run.
         for queue in join_queues(run.core.sources, run.name, loop, replaces=self.replaces):

@@ -8,7 +8,7 @@ import pyarrow as pa
 
 from streamweave_lab.columns.arrays import is_plain, without_nan
 from streamweave_lab.columns.batch import Block
-from streamweave_lab.columns.vector import Array
+from streamweave_lab.columns.vector import Array, vector_of
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
 
 
@@ -24,7 +24,7 @@ class TableBlock(Block):
             if not is_plain(array.type):
                 raise NeedsRows(f"{name!r} has the type {array.type}")
             if pa.types.is_temporal(array.type):
-                self.vector(name)  # it refuses years that Python cannot hold
+                vector_of(name, array)  # it refuses years that Python cannot hold
         except NeedsRows as reason:
             raise AllNeedRows(str(reason)) from None
         return array if self.has_nan else without_nan(array)

@@ -24,12 +24,13 @@ from typing import Any, cast
 from streamweave_lab.errors import NotRunningError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Failure, details_of
-from streamweave_lab.graph.facts import facts_of
+from streamweave_lab.graph.facts import facts_of, overridden_hooks
 from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, to_cell_value
 from streamweave_lab.graph.items.redaction import Redact, show_item
 from streamweave_lab.masking.hiding import hide_undeclared
+from streamweave_lab.operators.collected.items import CollectedItems
 from streamweave_lab.operators.contents.facts import Shown
 from streamweave_lab.operators.contents.state_views import WithStateViews, rows_of
 from streamweave_lab.operators.reduce import no_key
@@ -89,12 +90,24 @@ def _table_of(node: Any, feature: str) -> Table:
     """
     origin = node._table_origin
     if origin is None:
-        return columns_of(node, feature)
-    table = columns_of(node, feature) if origin.remote is None else origin.remote.columns()
+        return _local_table(node, feature)
+    table = _local_table(node, feature) if origin.remote is None else origin.remote.columns()
     origin.trouble.warn()
     if not table:  # it has no rows yet, but its columns may be known
         return {name: [] for name in origin.columns}
     return table
+
+
+def _local_table(node: Any, feature: str) -> dict[Any, Any]:
+    """Return `columns_of` the node. What a Collect holds as columns becomes an ArrowColumn in the place of a list."""
+    held = facts_of(node).contents()
+    parts = [*filter(None, held.parts())] if isinstance(held, CollectedItems) else []
+    if all(isinstance(part, list) for part in parts):
+        return columns_of(node, feature)
+    from streamweave_lab.operators.collected.arrow_columns import joined_columns
+
+    tables: list[Any] = [columns_of_items(part) if isinstance(part, list) else part for part in parts]
+    return joined_columns(tables, [*map(len, parts)])
 
 
 def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None, *, keys: bool = True) -> Table:
@@ -110,7 +123,7 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
 
     facts = facts_of(node)
     if facts.keeps == "all":
-        return columns_of_items(each_shown(node.items.copy()))
+        return columns_of_items(each_shown(node.items.copy() if overridden_hooks(node) else node._opened_items()[:]))
     if facts.keeps == "latest":
         latest = node.items.copy()
         key_column = list(latest) if keys and _needs_key(node._key) else None
@@ -233,8 +246,10 @@ def _fields_of_refused(item: Any, to_datetime: Callable[[float], datetime | None
 # --- One column ---
 
 
-def _for_pandas(pandas: Any, values: list[Any]) -> Any:
+def _for_pandas(pandas: Any, values: Any) -> Any:
     """Return the values of a column in a form that pandas takes without losing anything."""
+    if not isinstance(values, list):
+        return values.for_pandas(pandas)
     kinds = set(map(type, values)) - {NoneType}
     if not kinds:
         return [nan] * len(values)  # so that a column without values can be calculated with
@@ -273,8 +288,10 @@ def _in_one_zone(values: list[Any], kinds: set[type]) -> list[Any]:
     return [value and value.astimezone(UTC) for value in values]
 
 
-def _arrow_array(pa: Any, values: list[Any]) -> Any:
+def _arrow_array(pa: Any, values: Any) -> Any:
     """Return a column with the type of its values; as text, if no Arrow type holds them all."""
+    if not isinstance(values, list):
+        return values.array
     kinds = set(map(type, values)) - {NoneType}
     with suppress(pa.ArrowException, OverflowError, TypeError, ValueError):
         if not kinds <= PLAIN_TYPES | {datetime}:

@@ -291,6 +291,7 @@ def _combine_node(
         advice=advice,
         detected_format=next((each.detected_format for each in parts if each.detected_format), None),
         on_columns=any(each.on_columns for each in parts),
+        columns_advice=next((each.columns_advice for each in parts if each.columns_advice), None),
         columns_note=max((each.columns_note for each in parts if each.columns_note), key=len, default=None),
         refusals=merged(refusal for each in parts for refusal in each.refusals),
         splits=splits,

@@ -11,18 +11,22 @@ its flag `hears_marks`, and the receiving source by `gives_marks`. Notes name a 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from functools import partial
 from importlib import import_module
-from typing import Any
+from typing import Any, Literal
 
 from streamweave_lab.engine.core.channel import Channel, Entry
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, facts_of, overridden_hooks
 from streamweave_lab.graph.fields.times import named_time_of
-from streamweave_lab.graph.node import Node
-from streamweave_lab.graph.on_columns import GivesColumns, OnColumns, TakesColumns, Wanted, as_rows
+from streamweave_lab.graph.node import Node, Sink
+from streamweave_lab.graph.on_columns import GivesColumns, InColumns, OnColumns, TakesColumns, Wanted, as_rows
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import STOP, edges_after
+
+Audience = Literal["nobody", "viewers", "store"]
+"""Who sees items besides the nodes: nobody; taps, supervision and a later run in this process; or checkpoints too."""
 
 _SUBCLASS = "a subclass may expect them"
 
@@ -33,7 +37,9 @@ class ColumnsChannel(Channel):
     __slots__ = ()
 
     def gather(self, limit: int, *, over_watermarks: bool) -> None:
-        """Leave the batches apart, because joining them would make rows."""
+        """Leave columns apart, because joining them would make rows. Lists are joined as usual."""
+        if not any(isinstance(getattr(each, "items", None), InColumns) for each in self.queue):
+            super().gather(limit, over_watermarks=over_watermarks)
 
 
 class RowsChannel(Channel):
@@ -49,10 +55,12 @@ class RowsChannel(Channel):
 class ColumnPlan:
     """The plan for one run. It tells the sources which columns to give, so make it before they are opened."""
 
-    def __init__(self, nodes: Sequence[Node], edges: Sequence[Edge]) -> None:
+    def __init__(self, nodes: Sequence[Node], edges: Sequence[Edge], audience: Audience = "viewers") -> None:
         """`nodes` are in an order in which each comes after those that send to it."""
         self._nodes = {node.name: node for node in nodes}
         self._edges = edges
+        self._fields_needed = partial(_fields_needed, has_store=audience == "store")
+        self._audience = audience
         self._receivers: dict[str, list[Node]] = {node.name: [] for node in nodes}
         self._senders: dict[str, list[Node]] = {node.name: [] for node in nodes}
         for edge in edges:
@@ -63,6 +71,8 @@ class ColumnPlan:
                 self._receivers[sender.name].append(receiver)
         self.on_columns: set[str] = set()
         """The nodes that give or take columns."""
+        self.reasons_for_rows: dict[str, str] = {}
+        """By node: why the columns of a table end there, or cannot begin."""
         self._notes: dict[str, str] = {}
         self._row_notes: dict[str, str] = {}
         """By node that gets or gives rows: the sentence that says where they began."""
@@ -89,8 +99,11 @@ class ColumnPlan:
     def _plan_source(self, source: Source[Any]) -> None:
         """Put a source and the nodes after it on columns, or note why that is not possible."""
         takers, refusals = self._follow_columns(source)
+        is_table = isinstance(source, GivesColumns) and source._is_table()
+        if is_table and not source.gives_marks:
+            self.reasons_for_rows |= refusals
         if not takers:
-            if isinstance(source, GivesColumns) and source._is_table() and refusals:
+            if is_table and refusals:
                 name, reason = next(iter(refusals.items()))
                 self._notes[source.name] = f"It gives rows, which {name} needs: {reason}."
             return
@@ -101,9 +114,12 @@ class ColumnPlan:
         wanted = Wanted(fields, becomes_rows=bool(refusals), stored=self._fields_stored(source, takers))
         if why := _why_rows(source, wanted) or _missing_library():
             place = f"before {next(iter(takers))}" if source.gives_marks else "at the source"
-            self._row_notes[source.name] = self._notes[source.name] = f"Rows begin {place}: {why}."
+            if is_table or not all(isinstance(self._nodes[name], Sink) for name in takers):
+                self._row_notes[source.name] = self._notes[source.name] = f"Rows begin {place}: {why}."
+            if is_table and not (refusals or source.gives_marks):
+                self.reasons_for_rows[source.name] = why
         elif isinstance(source, GivesColumns):
-            source._columns_wanted = wanted
+            source._columns_wanted = wanted._replace(only=self._fields_picked(source, fields))
             self.on_columns |= {source.name, *takers}
 
     def _follow_columns(self, source: Node) -> tuple[dict[str, frozenset[str]], dict[str, str]]:
@@ -121,7 +137,7 @@ class ColumnPlan:
         """Return the `_fields_needed` of the receiver of an edge; STOP if the edge cannot have columns."""
         sender = self._nodes[edge.source.node.name]
         has_columns = not isinstance(needed_by_sender, str) and edge.source.name in ports_with_columns(sender)
-        return _fields_needed(self._nodes[edge.target.node.name]) if has_columns else STOP
+        return self._fields_needed(self._nodes[edge.target.node.name]) if has_columns else STOP
 
     def _fields_read(self, source: Node, takers: dict[str, frozenset[str]]) -> frozenset[str]:
         """Return the fields of a source that these nodes read, under the names that they have in the source."""
@@ -134,6 +150,14 @@ class ColumnPlan:
             if name in takers:
                 read[name] = takers[name].union(_names_before(facts_of(node), read_after(name)) or ())
         return read_after(source.name)
+
+    def _fields_picked(self, source: Node, read: frozenset[str]) -> frozenset[str] | None:
+        """Return the only fields of a source that anybody can see, if all its items go straight into Selects."""
+        edges = [edge for edge in self._edges if edge.source.node.name == source.name]
+        picks: list[Any] = [facts_of(edge.target.node).picks if edge.source.name == "out" else None for edge in edges]
+        if self._audience != "nobody" or None in picks:
+            return None
+        return read.union(*(each.values() for each in picks))
 
     def _fields_stored(self, source: Node, takers: Collection[str]) -> frozenset[str] | None:
         """Return the fields of a source that reach a node which stores all its fields; None if all of them do."""
@@ -155,14 +179,14 @@ class ColumnPlan:
             if name in self.on_columns:
                 sentences = ["It works on columns."]
                 for receiver in self._receivers[name]:
-                    if isinstance(reason := _fields_needed(receiver), str):
+                    if isinstance(reason := self._fields_needed(receiver), str):
                         place = f"after {name}" if receiver.hears_marks else f"at {receiver.name}"
                         sentences.append(f"Rows begin {place}: {reason}.")
                         row_notes[receiver.name] = self._notes[receiver.name] = sentences[-1]
                 self._notes[name] = " ".join(dict.fromkeys(sentences))
             elif before := [row_notes[each.name] for each in self._senders[name] if each.name in row_notes]:
                 note = row_notes.setdefault(name, before[0])
-                if isinstance(node, TakesColumns):
+                if isinstance(node, TakesColumns) and not isinstance(node, Sink):
                     self._notes[name] = note
 
 
@@ -180,10 +204,12 @@ def _names_before(facts: Facts, names: Collection[str] | None) -> frozenset[str]
     return frozenset(name for name in map(facts.name_before, names) if name is not None)
 
 
-def _fields_needed(node: Node) -> frozenset[str] | str:
+def _fields_needed(node: Node, *, has_store: bool) -> frozenset[str] | str:
     """Return the fields that a node reads from columns, or a text that says why it needs rows."""
     if not isinstance(node, TakesColumns):
         return f"{node.kind} takes only rows"
+    if has_store and facts_of(node).keeps == "all":
+        return "checkpoints save its items as rows"
     return _SUBCLASS if overridden_hooks(node) else node._fields_needed()
 
 

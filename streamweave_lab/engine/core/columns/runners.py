@@ -51,7 +51,7 @@ def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> Non
             poller = _ColumnsPoller(runner.source, runner.core.clock)
             runner.poll_through(poller)
             runner.size_batches(poller)
-        else:
+        elif not runner.overlaps_batches:  # such a runner hands its batches to a thread as they are
             runner.size_batches(_ColumnsCost())
             runner.use_logic(partial(_process, runner.node))
 
@@ -126,6 +126,8 @@ class _ColumnsPoller(_ColumnsCost):
             for name in self._source._columns_wanted.fields:  # those that later nodes read
                 with suppress(NeedsRows):  # the node that needs the column gets this error again
                     answer.block.vector(name)  # converts the column, and caches it
+        elif isinstance(answer, list):
+            self._source._rows_instead += len(answer)
         self._poll_seconds = self._clock.now() - began
         return answer
 
@@ -140,6 +142,7 @@ def _process(node: Any, port: str, batch: Batch) -> None:
         stopper.given_back.append(batch)
         return
     if not isinstance(items, Columns):
+        node._rows_instead += len(batch)
         node.on_batch(port, batch)
         return
     try:

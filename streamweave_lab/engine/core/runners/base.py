@@ -496,11 +496,16 @@ class RunnerBase:
     def let_stop(self) -> None:
         """Have the node stop at an item that fails the run, because the run can keep its state."""
         self.stopper = Stopper(self._fail_at)
-        is_supervised = self.core.graph.supervise.get(self.node.name, ESCALATE).policy != "escalate"
-        has_own_way = "reject" in overridden_hooks(self.node) and "reject" not in self.node.outputs
-        self.stopper.stops_at_errors = not (self.outs.get("error") or is_supervised or has_own_way)
+        self.stopper.stops_at_errors = self.fails_at_errors
         if self.shows_items_to_user:
             self.first_items = FirstItems(overlaps=self.overlaps_batches)
+
+    @property
+    def fails_at_errors(self) -> bool:
+        """Whether any item that the node rejects fails the run."""
+        is_supervised = self.core.graph.supervise.get(self.node.name, ESCALATE).policy != "escalate"
+        has_own_way = "reject" in overridden_hooks(self.node) and "reject" not in self.node.outputs
+        return not (self.outs.get("error") or is_supervised or has_own_way)
 
     @property
     def shows_items_to_user(self) -> bool:

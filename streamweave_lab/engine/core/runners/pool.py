@@ -101,11 +101,18 @@ class Owner(Protocol):
         """The worker's thread is about to end."""
 
 
+def _call_for_each(work: WorkBatch) -> None:
+    work.unstarted = iter(work.items)
+    items = timed(work.unstarted, len(work.items), work.durations)
+    work.out, work.failed = call_each(work.program.checked_function, items)
+
+
 class WorkerQueue(threading.Thread):
     """A worker that calls the function in its own thread, one batch after the other."""
 
-    def __init__(self, name: str, owner: Owner) -> None:
+    def __init__(self, name: str, owner: Owner, call: Callable[[WorkBatch], None] = _call_for_each) -> None:
         super().__init__(name=f"worker of {name}", daemon=True)
+        self._call = call
         self.node = name
         self.owner = owner
         self.batch_count = 0
@@ -150,10 +157,8 @@ class WorkerQueue(threading.Thread):
                 continue
             if (prepare := self.before_call) is not None:
                 prepare()
-            work.unstarted = iter(work.items)
             with self._calling(work):
-                items = timed(work.unstarted, len(work.items), work.durations)
-                work.out, work.failed = call_each(work.program.checked_function, items)
+                self._call(work)
             work.seconds = SYSTEM_CLOCK.now() - work.began
             self.owner.on_batch_done(self, work)
 

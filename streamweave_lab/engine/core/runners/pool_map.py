@@ -16,16 +16,18 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Iterable
+from itertools import chain
 from typing import Any
 
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.pending_calls import MOST_ABANDONED, SLOW_SECONDS, Call
-from streamweave_lab.engine.core.runners.pool import BATCHES_PER_WORKER, ProcessQueue, WorkBatch, WorkerQueue
+from streamweave_lab.engine.core.runners.pool import BATCHES_PER_WORKER, Owner, ProcessQueue, WorkBatch, WorkerQueue
 from streamweave_lab.engine.core.runners.pool_process import Program
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.moments import Moments
+from streamweave_lab.graph.on_columns import times_of_results
 from streamweave_lab.operators.map import Map
 from streamweave_lab.threads import soon_on
 
@@ -63,14 +65,14 @@ class WorkersRunner(AsyncRunner):
     others wait for it, or are done and wait to leave.
     """
 
-    def __init__(self, core: Turns, index: int, node: Map[Any, Any]) -> None:
+    def __init__(self, core: Turns, index: int, node: Any) -> None:
         super().__init__(core, index, node)
         # This marks the node as needing an event loop. It is the run's copy, so the user's node stays as it is.
         node.awaits = True
-        assert node.workers is not None  # noqa: S101 - `create_runner` has checked it
         self.map = node
-        self.worker_count = node.workers
-        self.slot_count = node.workers  # for the engine: how many items are worked on at once; unrelated to `_Slot`
+        self.worker_count = (node.workers or 1) if isinstance(node, Map) else 1
+        self.has_processes = isinstance(node, Map) and node.on == "processes"
+        self.slot_count = self.worker_count  # for the engine: how many calls there are at once; unrelated to `_Slot`
         node.concurrency = BATCHES_PER_WORKER * self.worker_count * LARGEST_WORK_BATCH
         self.queues: list[WorkerQueue] = []
         self.work_batch_size = 1
@@ -122,7 +124,7 @@ class WorkersRunner(AsyncRunner):
             for _ in range(self.worker_count):
                 self._start_worker()
         if self._program is None or self._program.function is not self.map.logic:  # a new configuration rebinds it
-            self._program = Program(self.map.logic, self.map.on == "processes")
+            self._program = Program(self.map.logic, self.has_processes)
         slot: Any = _Slot(batch, self.reading, self.core.clock.now(), self.read_at)
         self.slots.append(slot)
         self.todo.append(slot)
@@ -133,7 +135,7 @@ class WorkersRunner(AsyncRunner):
     @property
     def shows_items_to_user(self) -> bool:
         """Whether the function gets the items themselves. A process gets copies."""
-        return self.map.on == "threads"
+        return not self.has_processes
 
     def wake(self) -> None:
         """Start waiting work again after a pause."""
@@ -155,9 +157,8 @@ class WorkersRunner(AsyncRunner):
         if queue in self._abandoned:
             return
         queue.batch_count -= 1
-        if work.seconds is not None and self.calls.timeout is None:  # adapt the size, but at most double it
-            fits = int(BATCH_SECONDS * len(work.items) / work.seconds) if work.seconds > 0 else LARGEST_WORK_BATCH
-            self.work_batch_size = max(1, min(LARGEST_WORK_BATCH, fits, self.work_batch_size * 2))
+        if work.seconds is not None and self.calls.timeout is None:
+            self.work_batch_size = self._fitting_size(len(work.items), work.seconds)
         self._end_batch(work)
 
     def on_process_lost(self, message: str) -> None:
@@ -182,9 +183,19 @@ class WorkersRunner(AsyncRunner):
 
     # --- Private ---
 
+    def _fitting_size(self, items: int, seconds: float) -> int:
+        """Return the size of the next batches, after so many items took so long. It at most doubles."""
+        fits = int(BATCH_SECONDS * items / seconds) if seconds > 0 else LARGEST_WORK_BATCH
+        return max(1, min(LARGEST_WORK_BATCH, fits, self.work_batch_size * 2))
+
+    def _new_worker(self, owner: Owner) -> WorkerQueue:
+        return (ProcessQueue if self.has_processes else WorkerQueue)(self.node.name, owner)
+
+    def _items_of(self, slots: list[Any]) -> Any:
+        return [*chain.from_iterable(slot.batch.items for slot in slots)]
+
     def _start_worker(self) -> None:
-        worker_class = ProcessQueue if self.map.on == "processes" else WorkerQueue
-        queue = worker_class(self.node.name, _OnLoop(self, asyncio.get_running_loop()))
+        queue = self._new_worker(_OnLoop(self, asyncio.get_running_loop()))
         self.queues.append(queue)
         queue.start()
 
@@ -238,11 +249,11 @@ class WorkersRunner(AsyncRunner):
         assert self._program is not None  # noqa: S101 - made before there was anything to do
         todo: deque[Any] = self.todo
         slots = [todo.popleft()]
-        items = slots[0].batch.items
-        while todo and len(items) + len(todo[0].batch.items) <= self.work_batch_size:
+        room = self.work_batch_size - len(slots[0].batch)
+        while todo and len(todo[0].batch) <= room:
             slots.append(todo.popleft())
-            items = items + slots[-1].batch.items
-        return WorkBatch(self._program, slots, items)
+            room -= len(slots[-1].batch)
+        return WorkBatch(self._program, slots, self._items_of(slots))
 
     def _send(self, ready: list[Any]) -> None:
         """Send the results of these slots, and reject the items that have failed."""
@@ -250,15 +261,12 @@ class WorkersRunner(AsyncRunner):
         self.taken = sum(len(slot.batch.items) for slot in ready)
         self.items_inside -= self.taken
         for number, slot in enumerate(ready):
-            batch, times = slot.batch, slot.batch.times
+            batch = slot.batch
             if slot.failed and self.stopper.stops_at_errors:
                 self._stop_in(ready[number:])
                 return
-            if times is not None and slot.failed:
-                failed_indexes = {index for index, _ in slot.failed}
-                times = [time for index, time in enumerate(times) if index not in failed_indexes]
             self.leaving((len(batch.items), slot.read_at, slot.came))
-            self.send("out", slot.out, times)
+            self.send("out", slot.out, times_of_results(slot.out, batch.times, dict(slot.failed)))
             self.taken -= len(slot.out)
             for index, error in slot.failed:
                 self.reject(batch.items[index], error, None if batch.times is None else batch.times[index])
@@ -269,7 +277,7 @@ class WorkersRunner(AsyncRunner):
         first = slots[0]
         index, error = first.failed[0]
         done, first.batch = first.batch.split(index)
-        self.send("out", first.out[:index], done.times)
+        self.send("out", first.out[:index], times_of_results(first.out[:index], done.times, ()))
         self.slots.extendleft(reversed(slots))
         self.items_inside += self.taken - index
         self.taken = 0
@@ -314,7 +322,7 @@ class _OnLoop:
 
 def _unpack(work: WorkBatch) -> None:
     """Divide the results among the slots of the batch."""
-    results = iter(work.out)
+    given = 0
     failed = deque(work.failed)
     begin = 0
     for slot in work.slots:
@@ -322,6 +330,7 @@ def _unpack(work: WorkBatch) -> None:
         while failed and failed[0][0] < end:
             index, error = failed.popleft()
             slot.failed.append((index - begin, error))
-        slot.out = [next(results) for _ in range(end - begin - len(slot.failed))]
+        slot.out = work.out[given : given + end - begin - len(slot.failed)]
+        given += len(slot.out)
         slot.done = True
         begin = end

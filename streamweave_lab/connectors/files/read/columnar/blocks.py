@@ -15,7 +15,7 @@ times in nanoseconds.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Generator, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -38,6 +38,7 @@ from streamweave_lab.graph.source import ahead_of
 if TYPE_CHECKING:
     from streamweave_lab.connectors.files.read.columnar.sources import _ColumnarSource
 
+_TEXT_TYPES = (pa.string(), pa.large_string())
 _FEWEST_ROWS = 500
 """Smaller batches are quicker as rows. As columns, each of very many such files would be opened twice."""
 _BLOCK_BYTES = 4 * 2**20
@@ -67,6 +68,15 @@ class ColumnarBlocks(ColumnarRows):
         So a single small file, and the short last batch of a large file, stay columns. With several files this starts
         as True, so that a small first batch is enough.
         """
+
+    def read(self, names: Sequence[str], constants: Mapping[str, Any], start: int) -> Generator[Records, None, None]:
+        """Yield the rows after the first `start`, without the numbers and texts that nobody can see."""
+        only = (wanted := self._source._columns_wanted) and wanted.only
+        if only and only.issubset(names):  # otherwise the error shall name the columns that there are
+            # A valid file can have times that Python cannot hold. Their rows are refused wherever the graph runs.
+            checked = {name for name in self._risky_names if self._fields[name].type not in _TEXT_TYPES}
+            names = [name for name in names if name in only or name in checked]
+        return super().read(names, constants, start)
 
     def _records(self, batch: Batch, columns: list[Column], start: int) -> Iterator[Records]:
         """Yield the rows of a batch from the index `start` on, in blocks of columns where possible."""

@@ -1,0 +1,81 @@
+"""FramesRunner: runs a `MapBatches` as a Map with one thread, which calls the function once for a whole WorkBatch."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Any
+
+from streamweave_lab.engine.core.batch_size import TURN_SECONDS, TurnCost
+from streamweave_lab.engine.core.interfaces import Turns
+from streamweave_lab.engine.core.runners.pool import Owner, WorkBatch, WorkerQueue
+from streamweave_lab.engine.core.runners.pool_map import WorkersRunner
+from streamweave_lab.operators.frames.map_batches import MapBatches
+
+_CALL_SECONDS = 0.2
+"""The rows of a call should take so long. A checkpoint or a drain waits for about three calls."""
+_FIRST_ROWS = 16
+
+
+class FramesRunner(WorkersRunner):
+    """Gives the thread all rows that have come during its last call, as far as they fit into one."""
+
+    node: MapBatches
+
+    def __init__(self, core: Turns, index: int, node: MapBatches) -> None:
+        super().__init__(core, index, node)
+        self._call_cost = TurnCost(node.batch)
+        self._batches_at_once = 1
+        self.work_batch_size = min(_FIRST_ROWS, node.batch)
+        node.concurrency = 2 * node.batch  # from this the engine knows how many items the node may hold
+
+    @property
+    def room_needed(self) -> int:
+        """The rows of this call and the next."""
+        return 2 * self.work_batch_size
+
+    @property
+    def shows_items_to_user(self) -> bool:
+        """The function gets copies."""
+        return False
+
+    def cancel(self) -> None:
+        """End the thread after its present call, also if it is searching for bad rows."""
+        if self.queues:
+            self.node._calls.is_stopped = True
+        super().cancel()
+
+    def _new_worker(self, owner: Owner) -> WorkerQueue:
+        return WorkerQueue(self.node.name, owner, partial(_call, self.node, self.fails_at_errors))
+
+    def _items_of(self, slots: list[Any]) -> Any:
+        return _Parts([slot.batch.items for slot in slots])
+
+    def _fitting_size(self, items: int, seconds: float) -> int:
+        if 2 * items <= self.work_batch_size and seconds < _CALL_SECONDS:  # there were no more rows
+            return self.work_batch_size
+        return self._call_cost.next_limit(self.work_batch_size, items, seconds * TURN_SECONDS / _CALL_SECONDS)
+
+
+class _Parts(Sequence[Any]):
+    """The items of several batches, which only the thread joins."""
+
+    def __init__(self, batches: list[Sequence[Any]]) -> None:
+        self.batches = batches
+
+    def __len__(self) -> int:
+        return sum(map(len, self.batches))
+
+    def __getitem__(self, index: Any) -> Any:
+        if isinstance(index, slice):
+            return [self[each] for each in range(len(self))[index]]
+        for batch in self.batches:
+            if index < len(batch):
+                return batch[index]
+            index -= len(batch)
+        raise IndexError(index)
+
+
+def _call(node: MapBatches, ends_at_error: bool, work: WorkBatch) -> None:
+    parts: Any = work.items
+    work.out, work.failed = node._calls.outcome(work.program.function, parts.batches, ends_at_error=ends_at_error)

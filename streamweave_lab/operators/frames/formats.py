@@ -1,0 +1,100 @@
+"""Convert between Arrow and the tables that the function of a MapBatches takes and returns."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import suppress
+from datetime import datetime
+from importlib import import_module
+from types import NoneType
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+
+from streamweave_lab.columns.arrays import plain_array
+from streamweave_lab.operators.calls.attempts import WrongResultsError
+from streamweave_lab.showing import how_many, show
+
+
+def array_of_cells(name: str, cells: list[Any]) -> Any:
+    """Return the values of a field as an Arrow array. Raises: TypeError if Arrow would change or cannot hold some."""
+    kinds = set(map(type, cells)) - {NoneType}
+    sorts: set[object] = {float} if kinds <= {int, float, np.int64, np.float64} else {*kinds}
+    if all(issubclass(kind, datetime) for kind in kinds):
+        sorts = {str(each.tzinfo) for each in cells if each is not None}
+    if len(sorts) <= 1:
+        with suppress(pa.ArrowException, OverflowError, TypeError, ValueError):
+            return plain_array(pa.array(cells, from_pandas=float not in kinds))
+    listed = " and ".join(sorted(kind.__name__ for kind in kinds))
+    raise TypeError(
+        f"a table cannot hold the {listed} in the field {show(name, 80)}; "
+        f"convert it with a sw.Assign before this node, or leave it out with a sw.Select"
+    )
+
+
+def as_format(table: Any, library: str) -> Any:
+    """Return an Arrow table as the function wants it."""
+    if library == "arrow":
+        return table
+    module = import_module(library)
+    if library == "polars":
+        return module.from_arrow(table)
+    return module.DataFrame({name: _series(module, table[name]) for name in table.column_names})
+
+
+def _series(pandas: Any, column: Any) -> Any:
+    """Return a column for pandas. A missing value must not turn the whole numbers of other rows into floats."""
+    if pa.types.is_null(column.type):
+        return np.full(len(column), np.nan)
+    if pa.types.is_struct(column.type):
+        return pandas.Series(column.to_pylist(), dtype=object)
+    nullable = {pa.int64(): pandas.Int64Dtype(), pa.bool_(): pandas.BooleanDtype()}
+    return column.to_pandas(types_mapper=nullable.get if column.null_count else None)
+
+
+def arrays_in(answer: Any, rows: int, node: str) -> dict[str, Any]:
+    """Return the columns of the function's answer. Raises: WrongResultsError unless it is a table of so many rows."""
+    if _is(answer, "polars", "LazyFrame"):
+        answer = answer.collect()
+    if _is(answer, "polars", "DataFrame"):
+        answer = answer.to_arrow()
+    is_pandas = _is(answer, "pandas", "DataFrame")
+    if not (is_pandas or isinstance(answer, pa.Table | pa.RecordBatch)):
+        returned = "None" if answer is None else f"a {type(answer).__name__}"
+        raise WrongResultsError(
+            f"the function of {node} returned {returned}; return a table, such as frame.assign(result=values)"
+        )
+    if len(answer) != rows:
+        raise WrongResultsError(
+            f"the function of {node} got {how_many(rows, 'row')} and returned {len(answer):,}; return one row for "
+            f"each, and drop rows with a sw.Filter, or aggregate them with a sw.Window"
+        )
+    columns = _pandas_columns(answer) if is_pandas else [*zip(answer.schema.names, answer.columns, strict=True)]
+    arrays = {}
+    for name, column in columns:
+        if name in arrays:
+            raise WrongResultsError(f"the function of {node} returned two columns {show(name, 80)}; rename one")
+        arrays[name] = plain_array(column)
+    return arrays
+
+
+def _pandas_columns(frame: Any) -> list[tuple[str, Any]]:
+    index = frame.index
+    if levels := [name for name in index.names if name is not None and name not in frame.columns]:
+        frame = frame.reset_index(levels)
+    elif index.names == [None] and index.dtype.kind == "i" and not index.is_monotonic_increasing:
+        frame = frame.sort_index()  # the rows must meet their event times again
+    return [(str(name), _array_of_series(series)) for name, series in frame.items()]
+
+
+def _array_of_series(series: Any) -> Any:
+    array = pa.array(series, from_pandas=True)
+    values = array.type.value_type if pa.types.is_dictionary(array.type) else array.type
+    if getattr(values, "extension_name", None) in ("pandas.period", "pandas.interval"):  # Arrow has only their numbers
+        return pa.array(series.astype(str).where(series.notna()), from_pandas=True)
+    return array
+
+
+def _is(value: Any, module: str, name: str) -> bool:
+    return isinstance(value, getattr(sys.modules.get(module), name, ()))
