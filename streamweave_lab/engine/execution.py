@@ -112,9 +112,7 @@ class Execution:
         self._nodes_to_renew = [*graph] if graph.cluster_run is None else []
         for node in self._nodes_to_renew:
             note_first_values(node)
-        self.core = Core(
-            graph, [copy.copy(node) for node in graph], clock, host, batch_size, config, has_store=has_store
-        )
+        self.core = Core(graph, [copy.copy(node) for node in graph], clock, host, batch_size, config, audience=audience)
 
         # For those who watch the run
         self.secrets = Secrets()

@@ -73,7 +73,8 @@ class Explained:
         """Return the answers to one question.
 
         There is always a "frontier", a "bottleneck" and a "ready"; there is a "pause" if the run is paused, and
-        "finding", "lag", "losses", "late", "trouble", "checkpoint", "edited", "rows" and "advice" if something is wrong.
+        "finding", "lag", "losses", "late", "trouble", "checkpoint", "edited", "rows" and "advice" if something is
+        wrong.
         """
         return tuple(each for each in self.explanations if each.question == question)
 

@@ -160,7 +160,7 @@ class StartOptions:
             where=self.where,
             loop=loop,
             batch_size=batch_size,
-            has_store=has_store,
+            audience=audience,
         )
         run = LocalRun(execution, self.checkpointing.checkpoints(in_real_time=clock is SYSTEM_CLOCK))
         # A queue is a source into which the user's code puts items. It outlives the run.

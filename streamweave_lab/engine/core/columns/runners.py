@@ -153,5 +153,6 @@ def _process(node: Any, port: str, batch: Batch) -> None:
     else:
         return
     # This is outside `except`, or the errors of items would show NeedsRows as their cause.
-    for part in [as_rows(batch)] if is_hopeless else split_for_retry(batch):
+    parts = [as_rows(batch)] if is_hopeless else split_for_retry(batch)
+    for part in parts:
         _process(node, port, part)
