@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from dataclasses import fields, is_dataclass
 from typing import Any
 
@@ -52,7 +52,7 @@ def checked_names(column_names: Iterable[Any]) -> tuple[str, ...]:
     return tuple(map(str.__str__, names))  # plain str, also for a subclass such as a StrEnum
 
 
-def check_no_others(row: Mapping[str, Any], columns: Collection[str], option: str) -> None:
+def check_no_others(row: Iterable[str], columns: Collection[str], option: str) -> None:
     """Raise ValueError if a field of `row` has no column. `option` is the sink's argument that lists the columns."""
     for name in row:
         if name not in columns:

@@ -164,7 +164,7 @@ class Driver(ABC):
     # --- The hooks of the sink ---
 
     def take(self, batch: Batch) -> None:
-        """Keep the rows of a batch, and write what can be written."""
+        """Keep the rows of a batch, and write what can be written. Raises: NeedsRows for columns, and keeps none."""
         self._start_if_standalone()
         first_new = self._waiting.end
         self._make_rows(partial(self._waiting.add, batch))

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from itertools import zip_longest
 from math import inf
-from typing import Any
+from typing import Any, cast
 from uuid import uuid4
 
 from streamweave_lab.connector_base.destination import Destination, Pending, optional_method
@@ -20,6 +20,7 @@ from streamweave_lab.errors import AwayError, ServerError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.status.diagnosis.call_times import CallTimes
 
 _ITEM_UNKNOWN = object()
@@ -60,7 +61,10 @@ class WaitingRows:
 
         Raises: AwayError if `row` cannot reach its server. The remaining items are then `held`.
         """
-        if self.held:  # the new items must not overtake those
+        items: object = batch.items
+        if isinstance(items, InColumns):  # only file sinks take those, and their writes refuse no row
+            self.rows += cast(Any, self._destination).rows_of_columns(items)
+        elif self.held:  # the new items must not overtake those
             self.held += zip_longest(batch.items, batch.times or ())
         elif batch.times:
             self._add(batch.items, batch.times)

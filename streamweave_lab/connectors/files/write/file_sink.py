@@ -16,7 +16,7 @@ import os
 from collections.abc import Callable, Collection, Iterator, Sequence
 from copy import copy
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
 from streamweave_lab.connector_base.checks import check_folder, folder_for
 from streamweave_lab.connector_base.destination_sink import DestinationSink
@@ -33,8 +33,10 @@ from streamweave_lab.connectors.files.write.file_names import (
 )
 from streamweave_lab.connectors.files.write.own_files import OwnFiles
 from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.on_columns import TakesColumns, as_rows
 from streamweave_lab.graph.placement import Placement
 from streamweave_lab.showing import some_of
 from streamweave_lab.state.file_errors import explain_errors
@@ -42,13 +44,16 @@ from streamweave_lab.state.file_errors import explain_errors
 _FIRST_DATE = 10_000
 """From here on, a number in the name of somebody else's file is taken for a date, and not mentioned."""
 _MAX_NAMES = 3
+_FEWEST_IN_COLUMNS = 24
+"""Fewer rows are encoded more quickly one by one."""
 
 
-class FileSink(DestinationSink):
+class FileSink(DestinationSink, TakesColumns):
     """A sink that writes to `path`, or on several shards to a file of its own for each."""
 
     spread = "anywhere"  # tells the engine that any shard may write any item
     _can_undo = True  # outside a cluster, rows are written at once, and a resume removes those after its checkpoint
+    _stores_fields = True
     _cuts_files = False
     """Whether a file grows and shrinks under its name, so that only its first line always stays."""
 
@@ -96,6 +101,11 @@ class FileSink(DestinationSink):
         # Earlier releases kept no proof for some of their files, and a second run must not double those rows.
         doubtful = [file for file in self._doubtful(alike) if alike[file].is_from_earlier_release()]
         return check_all_empty(file for file, own in alike.items() if own.has(file)) or self._cannot_prove(doubtful)
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        """Have the destination's `rows_of_columns` encode a batch. Raises: NeedsRows."""
+        batch = Batch(columns, times)
+        self._driver.take(as_rows(batch) if len(columns) < _FEWEST_IN_COLUMNS else batch)
 
     def _as_it_was_on(self, shard: int | None) -> Self:
         """Return a copy of this sink with the path that it has on `shard`, or in one place if `shard` is None."""

@@ -132,7 +132,7 @@ def test_a_resumed_run_leaves_a_changed_file_alone_and_reports_a_missing_one(tmp
     files = Files(tmp_path / "rows.csv")
     state = Drive(files.sink()).batch(numbered(2)).finish().node.snapshot()
     with pytest.raises(StateError, match=wording("a table file resumes with other columns")):
-        files.resumed(state, columns=["n", "m"])
+        files.resumed(state, columns=["m"])
     files.path.write_bytes(b"n\r\n7\r\n8\r\n")
     with pytest.raises(StateError, match=wording("a table file has changed")):
         files.resumed(state)

@@ -67,6 +67,7 @@ class LinesDestination:
         self._sink = sink
         self.path = sink._full_path()
         self.row = sink.line_for  # the method of a `Destination` that turns one item into a line
+        self.rows_of_columns = sink._lines_of_columns
         self._counts = Counts(self.path)
         self._pieces: list[_Piece] = []
         """The pieces that may not be written yet."""

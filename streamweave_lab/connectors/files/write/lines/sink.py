@@ -35,6 +35,7 @@ from streamweave_lab.connectors.files.write.own_files import OwnFiles
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
+from streamweave_lab.graph.on_columns import AllNeedRows
 from streamweave_lab.grouping import grouped
 
 _MIN_BATCH = 4
@@ -116,7 +117,7 @@ class JSONLinesFile(FileSink):
         """
         if len(items) < _MIN_BATCH:
             return None
-        if getattr(self.line_for, "__func__", None) is not JSONLinesFile.line_for:  # a user has overridden it
+        if self._has_users_lines():
             return None
         if set(map(type, items)) != {dict}:
             return None
@@ -128,6 +129,17 @@ class JSONLinesFile(FileSink):
             return [f"{text}\n".encode() for text in map(encode, items)]
         except ValueError:  # NaN, a lone surrogate, or an integer with too many digits
             return None
+
+    def _lines_of_columns(self, columns: Any) -> list[bytes]:
+        """Return what `line_for` would for each row. Raises: NeedsRows."""
+        from streamweave_lab.connectors.files.write.on_columns.texts import json_lines
+
+        if self._has_users_lines():
+            raise AllNeedRows("its line_for was replaced")
+        return json_lines(columns, allow_nan=self.allow_nan)
+
+    def _has_users_lines(self) -> bool:
+        return getattr(self.line_for, "__func__", None) is not JSONLinesFile.line_for
 
     def _cut_back(self, lengths: Mapping[str, Any]) -> None:
         """Roll back to a savepoint of an earlier release, which has recorded the `lengths` of the files."""

@@ -6,13 +6,17 @@ does the reverse, for a resumed run that must continue a file which was finished
 
 Checkpoints save the `schema`, which is a pair: the serialised Arrow schema, and the text of the one that the user gave
 ("" if none). They differ because types that were not given are learned from the items; until then they are `null`.
+If a resume has added columns, a third entry says with how many the run began.
 """
 
 from __future__ import annotations
 
+import os
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
+from itertools import chain, pairwise, zip_longest
+from struct import Struct
 from typing import IO, Any
 
 import pyarrow as pa
@@ -23,6 +27,7 @@ from streamweave_lab.connector_base.row_fields import row_fields
 from streamweave_lab.connectors.files.write.spooled.spools import BLOCK
 from streamweave_lab.connectors.formats.arrow.cells import Convert, UnknownTypeError, from_extension, record_converter
 from streamweave_lab.connectors.formats.arrow.types import completed, given_schema
+from streamweave_lab.graph.on_columns import AllNeedRows
 
 _BATCH_ROWS = 2_000
 """How many rows are Python objects at a time."""
@@ -30,12 +35,17 @@ _GROUP_BYTES = 16 * BLOCK
 """The size in memory at which rows are written together, as one row group. `BLOCK` is 1 MiB."""
 _LENGTH_BYTES = 4
 """How many bytes before a row give its length."""
+_length_at = Struct(">I").unpack_from
+_FEWEST_IN_COLUMNS = 200
+"""Fewer rows are decoded more quickly one by one."""
 
 
 class ArrowFormat:
-    """Writes Arrow IPC files. `given` is the sink's `schema=`, or None."""
+    """Writes Arrow IPC files. `given` is the sink's `schema=`, or None. The fields `left_out` get no column."""
 
-    def __init__(self, given: Any, compression: str | None) -> None:
+    def __init__(self, given: Any, compression: str | None, left_out: Collection[str] = ()) -> None:
+        self._left_out = left_out
+        self._given = pa.schema([])
         self._compression = compression
         self._given_text = ""
         self._to_cells: Convert | None = None
@@ -43,31 +53,70 @@ class ArrowFormat:
         self.schema: Any = None
         """The pair (serialised Arrow schema, text of the given one); None until the columns are known."""
         if given is not None:
-            columns = given_schema(given)
+            self._given = columns = self._kept(given_schema(given))
             record_converter(columns)  # refuses types that cannot be written
             self._given_text = str(pa.struct(columns))
             self.schema = columns.serialize().to_pybytes(), self._given_text
 
     def row(self, item: Any) -> bytes:
         """Return an item as a spool keeps it, and learn types from it. Raises an exception if it does not fit."""
+        fields = item
+        if self._left_out:
+            fields = {name: value for name, value in row_fields(item).items() if name not in self._left_out}
         if self.schema:
             self._to_cells = self._to_cells or record_converter(_columns(self.schema))
             with suppress(UnknownTypeError):  # the item has the first value for a type that is still `null`
-                return _packed(self._to_cells(item))
+                return _packed(self._to_cells(fields), self.schema)
         # Some types are still unknown, so learn them from this item.
         row_fields(item)  # refuses an item without fields
         known = _columns(self.schema)
         known_type = pa.struct(known) if self.schema else pa.null()
-        columns = pa.schema(list(completed(known_type, item)), known.metadata)  # with the types that the item shows
+        columns = self._kept(pa.schema(list(completed(known_type, item)), known.metadata))
         to_cells = record_converter(columns)
-        row = _packed(to_cells(item))  # first, so that a refused item does not change the schema
+        row = _packed(to_cells(fields), self.schema)  # first, so that a refused item does not change the schema
         self._to_cells = to_cells
-        self.schema = columns.serialize().to_pybytes(), self._given_text
+        self.schema = columns.serialize().to_pybytes(), self._given_text, *_first_width(self.schema)
         return row
 
-    def continues(self, schema: Any) -> bool:
-        """Return whether a run may resume with a checkpoint's `schema`: the user gave none, or one that agrees."""
-        _, given_then = schema
+    def rows_of_columns(self, columns: Any) -> list[bytes]:
+        """Return what `row` would for each row, and learn the same types. Raises: NeedsRows."""
+        from streamweave_lab.connectors.files.write.on_columns.packed import learned, packed_rows
+
+        if _first_width(self.schema):
+            raise AllNeedRows("a resume has added columns to its schema")
+        names = [name for name in columns.names if name not in self._left_out]
+        arrays = dict(zip(names, columns.table(names).columns, strict=True))
+        known = _columns(self.schema) if self.schema else pa.schema([(name, pa.null()) for name in names])
+        if not set(known.names).issuperset(names):
+            raise AllNeedRows("the file has no column for one of its fields")
+        schema = pa.schema([learned(field, arrays.get(field.name)) for field in known], known.metadata)
+        rows = packed_rows(arrays, schema, len(columns))
+        if not self.schema or schema != known:
+            self._to_cells = None
+            self.schema = schema.serialize().to_pybytes(), self._given_text
+        return rows
+
+    def continued(self, schema: Any) -> Any | None:
+        """Return the `schema` of a checkpoint with any further columns; None if the given one differs otherwise."""
+        if self._agrees_with(schema):
+            return schema
+        saved = _columns(schema)
+        added = {field.name: field for field in self._given}
+        fields = [_common_field(field, added.pop(field.name, None)) for field in saved]
+        if not added or any(field is None for field in fields) or not all(each.nullable for each in added.values()):
+            return None
+        columns = pa.schema([*fields, *added.values()], self._given.metadata)
+        return columns.serialize().to_pybytes(), self._given_text, *(_first_width(schema) or [len(saved)])
+
+    def _kept(self, columns: Any) -> Any:
+        fields = [field for field in columns if field.name not in self._left_out]
+        if not fields:
+            raise ValueError("all fields are in partition_by=, so the files would have no column; add another field")
+        return pa.schema(fields, columns.metadata)
+
+    def _agrees_with(self, schema: Any) -> bool:
+        """Return whether the user gave no schema, or the one of a checkpoint."""
+        given_then = schema[1]
         if self._given_text in ("", str(pa.struct(_columns(schema)))):  # none is given, or just the saved columns
             return True
         # Otherwise it must be what the user gave then. Earlier releases saved `null` for some columns that are maps.
@@ -79,12 +128,12 @@ class ArrowFormat:
         columns = _columns(schema)
         group = []
         size = 0
-        with self._writer(file, columns) as writer:
-            while rows := _next_rows(spool):
-                cells_by_column = zip(*rows, strict=True)
-                arrays = [pa.array(cells, kind) for cells, kind in zip(cells_by_column, columns.types, strict=True)]
-                group.append(pa.record_batch(arrays, schema=columns))
-                size += group[-1].nbytes + len(rows)  # a byte more for each row, because nulls may take no room
+        batches = _batches_in(spool, columns, are_trimmed=bool(_first_width(schema)))
+        first = next(batches, None)
+        with self._writer(file, columns, first) as writer:
+            for batch in () if first is None else chain([first], batches):
+                group.append(batch)
+                size += batch.nbytes + len(batch)  # a byte more for each row, because nulls may take no room
                 if size >= _GROUP_BYTES:
                     writer.write_table(pa.Table.from_batches(group))
                     group = []
@@ -96,7 +145,7 @@ class ArrowFormat:
         """Yield the rows of a file as its spool had them."""
         to_cells = record_converter(_columns(schema))
         for batch in self._batches(file):
-            yield from (_packed(to_cells(row)) for row in batch.to_pylist())
+            yield from (_packed(to_cells(row), schema) for row in batch.to_pylist())
 
     def count(self, file: IO[bytes]) -> int:
         """Return how many rows a file has."""
@@ -114,7 +163,7 @@ class ArrowFormat:
                 return
             yield row
 
-    def _writer(self, file: IO[bytes], columns: Any) -> Any:
+    def _writer(self, file: IO[bytes], columns: Any, sample: Any | None) -> Any:
         return pa.ipc.new_file(file, columns, options=pa.ipc.IpcWriteOptions(compression=self._compression))
 
     def _batches(self, file: IO[bytes]) -> Iterator[Any]:
@@ -129,8 +178,12 @@ class ParquetFormat(ArrowFormat):
         """Return how many rows a file has."""
         return int(pq.ParquetFile(file).metadata.num_rows)
 
-    def _writer(self, file: IO[bytes], columns: Any) -> Any:
-        return pq.ParquetWriter(file, columns, compression=self._compression or "none")
+    def _writer(self, file: IO[bytes], columns: Any, sample: Any | None) -> Any:
+        repeating: bool | list[str] = True
+        if sample is not None and len(sample) >= _BATCH_ROWS and not any(map(pa.types.is_nested, columns.types)):
+            # A dictionary of values that hardly repeat takes long to build, and makes the file larger.
+            repeating = [name for name in columns.names if len(sample[name].unique()) < 0.95 * len(sample)]
+        return pq.ParquetWriter(file, columns, compression=self._compression or "none", use_dictionary=repeating)
 
     def _batches(self, file: IO[bytes]) -> Iterator[Any]:
         reader = pq.ParquetFile(file)
@@ -143,20 +196,64 @@ def _columns(schema: Any) -> Any:
     return pa.ipc.read_schema(pa.py_buffer(schema[0])) if schema else pa.schema([])
 
 
-def _packed(cells: list[Any]) -> bytes:
+def _first_width(schema: Any) -> tuple[int, ...]:
+    """Return the third entry of a saved schema as a tuple, which is empty unless columns were added."""
+    return tuple(schema[2:]) if schema else ()
+
+
+def _common_field(saved: Any, given: Any | None) -> Any | None:
+    """Return the field that has the known type of both; None if they differ, or none is given."""
+    if given is not None:
+        with suppress(pa.ArrowException):
+            return pa.unify_schemas([pa.schema([saved]), pa.schema([given])]).field(0)
+    return None
+
+
+def _packed(cells: list[Any], schema: Any) -> bytes:
+    if cells[-1] is None and _first_width(schema):
+        while len(cells) > schema[2] and cells[-1] is None:
+            cells.pop()
     data = msgpack.encode(cells)
     return len(data).to_bytes(_LENGTH_BYTES) + data
 
 
-def _next_rows(spool: IO[bytes]) -> list[Any]:
-    """Read the next batch of rows from a spool, each as its list of cells. Return [] at the end."""
-    rows: list[Any] = []
+def _batches_in(spool: IO[bytes], columns: Any, *, are_trimmed: bool) -> Iterator[Any]:
+    """Yield the rows of a spool as record batches. If they `are_trimmed`, they may lack their last cells."""
     decode = msgpack.Decoder(ext_hook=from_extension).decode
-    size = 0
-    while len(rows) < _BATCH_ROWS and size < BLOCK:
-        length = int.from_bytes(spool.read(_LENGTH_BYTES))
-        if not length:
-            break
-        rows.append(decode(spool.read(length)))
-        size += length
-    return rows
+    for data, bounds in _blocks_in(spool):
+        if not are_trimmed and (arrays := _unpacked_at_once(data, bounds[:-1], columns)):
+            yield pa.record_batch(arrays, schema=columns)
+            continue
+        for first in range(0, len(bounds) - 1, _BATCH_ROWS):
+            spans = pairwise(bounds[first : first + _BATCH_ROWS + 1])
+            rows = [decode(data[start + _LENGTH_BYTES : end]) for start, end in spans]
+            arrays = [pa.array(cells, kind) for kind, *cells in zip_longest(columns.types, *rows)]
+            yield pa.record_batch(arrays, schema=columns)
+
+
+def _unpacked_at_once(data: bytes, starts: list[int], columns: Any) -> list[Any] | None:
+    """Return the columns of many rows of simple types, if NumPy is installed; otherwise None."""
+    if len(starts) >= _FEWEST_IN_COLUMNS:
+        with suppress(ImportError):
+            from streamweave_lab.connectors.files.write.on_columns.packed import stored_type, unpacked
+
+            if all(stored_type(kind) is not None for kind in columns.types):
+                return unpacked(data, starts, columns)
+    return None
+
+
+def _blocks_in(spool: IO[bytes]) -> Iterator[tuple[bytes, list[int]]]:
+    """Yield blocks of whole rows, each with the offsets at which its rows begin and the last one ends."""
+    while data := spool.read(BLOCK):
+        bounds = [end := 0]
+        last_start = len(data) - _LENGTH_BYTES
+        while end <= last_start and (length := _length_at(data, end)[0]):
+            end += _LENGTH_BYTES + length
+            bounds.append(end)
+        if not end:
+            return
+        data += spool.read(max(0, end - len(data)))
+        if len(data) < end:
+            raise ValueError(f"{spool.name} ends in the middle of a row; restore it, or start the run anew")
+        spool.seek(end - len(data), os.SEEK_CUR)
+        yield data, bounds

@@ -14,10 +14,12 @@ import lzma
 import os
 import sys
 from codecs import getincrementaldecoder, getincrementalencoder, lookup
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import nullcontext
 from datetime import datetime
+from functools import partial
 from importlib import import_module
+from io import TextIOWrapper
 from types import SimpleNamespace
 from typing import IO, Any
 
@@ -31,9 +33,12 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
+from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
 
 _HEADER = 2
 """The index of the header line in the schema of `_CSVFormat`."""
+_FIRST_WIDTH = 4
+"""The index of the number of columns with which the run began. A schema has it only if a resume has added some."""
 
 
 class CSVFile(TableFile):
@@ -42,7 +47,7 @@ class CSVFile(TableFile):
     **Items** are mappings, NamedTuples, dataclasses, Structs or pydantic models. The `columns` are names or a class; by
     default they are the fields of the first item. None and a missing field become an empty cell, times ISO 8601 text,
     and lists and dicts JSON. A Decimal keeps all its digits. An item with a further field, or with text that `encoding`
-    lacks, leaves by the port `error`.
+    lacks, leaves by the port `error`. A resumed run may name further `columns`, which are added after the others.
 
     **Spreadsheets** run text such as `=1+1` as a formula. With `escape_formulas=True`, cells and names that begin like
     one get an apostrophe in front; numbers, also as text, never do. That is the default with `encoding="utf-8-sig"`,
@@ -123,7 +128,7 @@ class _CSVFormat:
         """Return the line of an item for the spool. Without `columns`, the first item gives the schema."""
         fields = row_fields(item)
         schema = self.schema or self._schema_for(checked_names(fields))
-        names, delimiter, header, encoding = schema
+        names, delimiter, header, encoding = schema[:_FIRST_WIDTH]
         cells: Collection[Any] = fields.values()
         if tuple(fields) != names:
             check_no_others(fields, set(names), "columns")  # raises if a field has no column
@@ -143,28 +148,67 @@ class _CSVFormat:
                 self._warn_of_formula()
         self.schema = schema  # only now, so that a refused item does not decide the columns
         self._has_rows = True
-        return row
+        return _trimmed(row, schema) if len(schema) > _FIRST_WIDTH else row
 
-    def continues(self, schema: Any) -> bool:
-        """Return whether the sink's settings agree with the `schema` of a checkpoint."""
-        saved_names = schema[0]
-        names, delimiter, header, encoding = self._schema_for(self._sink.columns or saved_names)
+    def rows_of_columns(self, columns: Any) -> list[bytes]:
+        """Return what `row` would for each row. Raises: NeedsRows."""
+        from streamweave_lab.connectors.files.write.on_columns.texts import csv_lines
+
+        try:
+            schema = self.schema or self._schema_for(checked_names(columns.names))
+            names, delimiter, header, encoding = schema[:_FIRST_WIDTH]
+            check_no_others(columns.names, set(names), "columns")
+        except ValueError:
+            raise AllNeedRows("the file has no column for one of its fields") from None
+        rows = csv_lines(columns, names, delimiter, _cell, seeks_formulas=self._seeks_formulas)
+        if encoding != "utf-8":
+            text = b"".join(rows).decode()
+            if text.encode(encoding, "replace").decode(encoding, "replace") != text:
+                raise NeedsRows(f"{encoding} lacks a character")
+        may_warn = self._seeks_formulas and not self._escapes
+        if may_warn and header and has_formula(names):
+            self._warn_of_formula()
+        self.schema = schema
+        self._has_rows = True
+        return [_trimmed(row, schema) for row in rows] if len(schema) > _FIRST_WIDTH else rows
+
+    def continued(self, schema: Any) -> Any | None:
+        """Return the `schema` of a checkpoint with any further columns; None if the sink's settings differ."""
+        names, delimiter, header, encoding = self._schema_for(schema[0])
         # A run keeps the header with which it has begun, whatever `escape_formulas` says now.
         headers = (self._to_line(names), self._to_line(escaped(names))) if header else ("",)
-        return any(schema == (names, delimiter, each, encoding) for each in headers)
+        if not any(schema[:_FIRST_WIDTH] == (names, delimiter, each, encoding) for each in headers):
+            return None
+        given = self._sink.columns or names
+        first_width = schema[_FIRST_WIDTH:]
+        if set(given) > set(names):
+            return self._schema_for(tuple(dict.fromkeys(names + given))) + (first_width or (len(names),))
+        is_same = set(given) == set(names) if first_width else given == names
+        return schema if is_same else None
 
     def write(self, spool: IO[bytes], file: IO[bytes], schema: Any) -> None:
         """Write a whole file: the header, and the lines of a spool."""
         decode = getincrementaldecoder("utf-8")().decode
         encode = getincrementalencoder(self._sink.encoding)().encode
+        blocks: Iterable[bytes] = iter(partial(spool.read, BLOCK), b"")
+        if schema and len(schema) > _FIRST_WIDTH:
+            blocks = (_padded(row, schema) for row in self.whole_rows(spool))
         with self._open_compressed(file, "wb") as target:
             target.write(encode(schema[_HEADER] if schema else ""))
-            while block := spool.read(BLOCK):
+            for block in blocks:
                 target.write(encode(decode(block)))
             target.write(encode("", final=True))
 
     def read_back(self, file: IO[bytes], schema: Any) -> Iterator[bytes]:
         """Yield the bytes of the spool from which a file was written."""
+        if len(schema) > _FIRST_WIDTH:  # the file may be from before the columns were added, or from after
+            encoding = self._sink.encoding
+            with self._open_compressed(file, "rb") as source, TextIOWrapper(source, encoding, newline="\n") as lines:
+                rows = self.whole_rows(map(str.encode, lines))
+                if schema[_HEADER]:
+                    next(rows, None)
+                yield from (_trimmed(row, schema) for row in rows)
+            return
         to_skip = len(schema[_HEADER])  # the header, which may span several blocks
         for text in self._read_text(file):
             yield text[to_skip:].encode()
@@ -181,7 +225,7 @@ class _CSVFormat:
             quotes += len(segments) - 1
         return max(0, lines - 1) if self._sink.header else lines
 
-    def whole_rows(self, spool: IO[bytes]) -> Iterator[bytes]:
+    def whole_rows(self, spool: Iterable[bytes]) -> Iterator[bytes]:
         """Yield the rows of a spool, without a last one that a crash has left incomplete."""
         lines: list[bytes] = []
         quotes = 0
@@ -212,6 +256,25 @@ class _CSVFormat:
             header = self._to_line(escaped(names) if self._escapes else names)
         header.encode(self._sink.encoding)  # refuses the item now, instead of the whole file later
         return names, self._sink.delimiter, header, self._sink.encoding
+
+
+def _width(row: bytes, delimiter: bytes) -> int:
+    return 1 + sum(unquoted.count(delimiter) for unquoted in row.split(b'"')[::2])
+
+
+def _trimmed(row: bytes, schema: Any) -> bytes:
+    """Return a line without the empty cells at its end that belong to added columns."""
+    delimiter = schema[1].encode()
+    cells = row.removesuffix(b"\r\n")
+    for _ in range(_width(row, delimiter) - schema[_FIRST_WIDTH]):
+        cells = cells.removesuffix(delimiter)
+    return cells + b"\r\n"
+
+
+def _padded(row: bytes, schema: Any) -> bytes:
+    """Return a line with a cell for each column."""
+    delimiter: bytes = schema[1].encode()
+    return row.removesuffix(b"\r\n") + delimiter * (len(schema[0]) - _width(row, delimiter)) + b"\r\n"
 
 
 def _cell(value: Any) -> Any:

@@ -53,6 +53,7 @@ class SpoolDestination:
         self.spools = spools
         self.row = spools.format.row
         """Returns an item as a spool keeps it."""
+        self.rows_of_columns = spools.format.rows_of_columns
         self._pieces: list[_Piece] = []
         """The pieces that may not be written yet."""
         self._placed_rows = 0

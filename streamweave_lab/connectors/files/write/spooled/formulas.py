@@ -11,7 +11,7 @@ from typing import Any
 
 _SIGNS = "=+-@\uff1d\uff0b\uff0d\uff20"  # spreadsheets in East Asia also take the full-width forms
 _CONTROLS = "\t\r\n\0"
-_FIRST_CHARACTERS = frozenset(f"{_SIGNS}{_CONTROLS} ")  # a quick test that spares most cells the patterns
+FIRST_CHARACTERS = frozenset(f"{_SIGNS}{_CONTROLS} ")  # a quick test that spares most cells the patterns
 _FORMULA = re.compile(f" *[{re.escape(_SIGNS + _CONTROLS)}]")  # some spreadsheets trim spaces first
 _NUMBER = re.compile(r" *[+-](?:[0-9.,]+(?:[eE][+-]?[0-9]+)?%?)? *")  # such as "-5", "+1.5e3", "-2%" or "-"
 
@@ -19,7 +19,7 @@ _NUMBER = re.compile(r" *[+-](?:[0-9.,]+(?:[eE][+-]?[0-9]+)?%?)? *")  # such as 
 def has_formula(cells: Iterable[Any]) -> bool:
     """Return whether a cell is text that a spreadsheet would run. A number such as "-5", or a lone sign, is not."""
     for cell in cells:  # a generator would cost more than the tests, for every row
-        if not (isinstance(cell, str) and cell and cell[0] in _FIRST_CHARACTERS):
+        if not (isinstance(cell, str) and cell and cell[0] in FIRST_CHARACTERS):
             continue
         if _FORMULA.match(cell) and not _NUMBER.fullmatch(cell):
             return True

@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
+from math import ceil, inf
 from pathlib import Path
 from typing import IO, Any, NamedTuple, Protocol
 from uuid import uuid4
@@ -47,8 +48,15 @@ class RowFormat(Protocol):
     def row(self, item: Any) -> bytes:
         """Return an item as a spool keeps it. Raises an exception if it does not fit."""
 
-    def continues(self, schema: Any) -> bool:
-        """Return whether the settings agree with the schema of a checkpoint."""
+    def rows_of_columns(self, columns: Any) -> list[bytes]:
+        """Return what `row` would for each row of a `Columns`. Raises: NeedsRows, and then learns nothing."""
+
+    def continued(self, schema: Any) -> Any | None:
+        """Return the schema with which to continue that of a checkpoint; None if the settings do not agree with it.
+
+        The sink may have been given further columns. They come last, and a spool leaves them out at the end of a row
+        where they are empty. So the rows that are staged already stay valid, and so do their checksums.
+        """
 
     def write(self, spool: IO[bytes], file: IO[bytes], schema: Any) -> None:
         """Write a whole file with the rows of a spool. Called in another thread."""
@@ -90,8 +98,14 @@ class Part:
         """Count the rows from the index `start` that fit. Return the index after them, and whether the file is full."""
         if not self.rows:
             self.since = now
+        if not limits.size:
+            room = max(1, (limits.rows or inf) - self.rows)
+            end = ceil(min(len(rows), start + room))
+            self.size += sum(map(len, rows[start:end]))
+            self.rows += end - start
+            return end, self.rows >= (limits.rows or inf)
         for index in range(start, len(rows)):
-            if limits.size and self.rows and self.size + len(rows[index]) > limits.size:
+            if self.rows and self.size + len(rows[index]) > limits.size:
                 return index, True
             self.size += len(rows[index])
             self.rows += 1
@@ -229,12 +243,12 @@ class Spools:
         """Continue with the columns of a checkpoint. Raises: StateError if the sink was given others."""
         if schema is None:
             return
-        if not self.format.continues(schema):
+        if (continued := self.format.continued(schema)) is None:
             raise StateError(
                 f"{self.path} was begun with other columns or settings than the sink has now; resume with the former "
                 f"ones, or give the sink a new name and path"
             )
-        self.format.schema = schema
+        self.format.schema = continued
 
     def save_schema(self, writer: str, schema: Any) -> None:
         """Keep the columns next to the spools, because they may have been learned after the last checkpoint."""

@@ -1,0 +1,56 @@
+"""Put rows of bytes together from Arrow arrays that have one piece for each row.
+
+Arrays and scalars are made from buffers, because pyarrow imports pandas to convert a Python value.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import lru_cache
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from streamweave_lab.columns.arrays import array_of_labels, from_numpy
+from streamweave_lab.columns.vector import Array
+
+
+@lru_cache(maxsize=4096)
+def scalar(text: str) -> Any:
+    """Return a text as an Arrow scalar. Raises: NeedsRows if it is not valid."""
+    return array_of_labels(text, [text])[0]
+
+
+def joined(pieces: Iterable[Any], between: str = "", missing: str | None = None) -> Any:
+    """Join arrays of texts and constant texts, row by row. A null counts as `missing`, or else makes its row null."""
+    arguments = [scalar(each) if isinstance(each, str) else each for each in (*pieces, between)]
+    handling = "emit_null" if missing is None else "replace"
+    return pc.binary_join_element_wise(*arguments, null_handling=handling, null_replacement=missing or "")
+
+
+def offsets_of(texts: Any) -> Array:
+    """Return where each text begins in its buffer, and where the last one ends."""
+    return np.frombuffer(texts.buffers()[1], np.int32, len(texts) + 1, 4 * texts.offset)
+
+
+def bytes_of(texts: Any) -> bytes:
+    """Return all texts of an array without anything between them."""
+    offsets = offsets_of(texts)
+    return bytes(memoryview(texts.buffers()[2] or b"")[offsets[0] : offsets[-1]])
+
+
+def cut_out(data: Any, starts: Array, ends: Array, missing: Array | None = None) -> Any:
+    """Return ascending ranges of a buffer as an array of texts. Nothing checks that they are UTF-8."""
+    offsets = np.empty(2 * len(starts), np.int32)
+    offsets[::2] = starts
+    offsets[1::2] = ends
+    with_gaps = pa.StringArray.from_buffers(len(offsets) - 1, pa.py_buffer(offsets), pa.py_buffer(data))
+    return pc.take(with_gaps, from_numpy(np.arange(0, len(offsets), 2), missing), boundscheck=False)
+
+
+def as_list(rows: Any) -> list[bytes]:
+    """Return the bytes of each text."""
+    values: list[bytes] = rows.view(pa.binary()).to_pylist()
+    return values

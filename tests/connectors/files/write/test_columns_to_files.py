@@ -1,0 +1,123 @@
+"""File sinks write from columns exactly what they write from rows, and refuse the same items."""
+
+import random
+import struct
+from datetime import UTC, date, datetime, timedelta
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+
+import streamweave_lab as sw
+from streamweave_lab.columns.batch import Columns
+from streamweave_lab.columns.copied import ArrowBlock
+from streamweave_lab.connectors import ArrowFile, CSVFile, JSONLinesFile, Parquet, ParquetFile
+from streamweave_lab.testing import Drive
+from tests.connectors.driven import kill
+
+EDGES = [sign * 2**bits + step for bits in (0, 5, 7, 8, 15, 16, 31, 32, 62) for sign in (1, -1) for step in (-1, 0, 1)]
+FLOATS = [0.0, -0.0, 1.0, 1e-4, 9.9e-5, 1e10, 1e10 - 1, 1e15, 1e16, 5e-324, float("inf"), -float("nan")]
+TEXTS = ["", "a,b", 'a"b', "a\nb", "a\r", "a\\", "a\x00\x1f\x7f", "Ünï 東京 😀\u2028", "-5", " a", "a;\t|"]
+
+
+def odd_table(seed, rows=600):
+    chance = random.Random(seed)
+
+    def column(draw, kind=None):
+        share = chance.choice([0, 0.2])
+        return pa.array([None if chance.random() < share else draw() for _ in range(rows)], kind)
+
+    def moment():
+        start = datetime(chance.choice([33, 1969, 2024, 2050]), 10, 27, tzinfo=UTC)
+        return start + timedelta(minutes=chance.randrange(300), microseconds=chance.choice([0, 1, 120_000]))
+
+    return pa.table(
+        {
+            "int": column(lambda: chance.choice([*EDGES, -(2**63), 2**63 - 1])),
+            "small": column(lambda: chance.randrange(9), pa.int8()),
+            "edge": column(lambda: chance.choice(FLOATS)),
+            "bits": column(lambda: struct.unpack("d", chance.randbytes(8))[0]),
+            'a "text"': column(lambda: chance.choice(TEXTS)),
+            "long": column(lambda: "x" * chance.choice([31, 32, 255, 256] * 9 + [65_535, 65_536]), pa.large_string()),
+            "float": column(lambda: chance.uniform(-1, 1) * 10 ** chance.randrange(-5, 12)),
+            "single": column(lambda: chance.random() * 1000, pa.float32()),
+            "bool": column(lambda: chance.random() < 0.5),
+            "none": pa.nulls(rows, pa.string()),
+            "late": [None] * (rows - 1) + [1],
+            "date": column(lambda: date.fromordinal(chance.randrange(400, 3_000_000))),
+            "naive": column(moment, pa.timestamp("us")),
+            "utc": column(moment, pa.timestamp("us", "UTC")),
+            "coarse": column(moment, pa.timestamp("ms", "UTC")),
+            "zoned": column(moment, pa.timestamp("us", "Europe/London")),
+        }
+    )
+
+
+def columns_of(table):
+    return Columns(ArrowBlock(len(table), dict(zip(table.column_names, table.columns, strict=True)), {}))
+
+
+@pytest.mark.parametrize("kind", [CSVFile, JSONLinesFile, ParquetFile])
+@pytest.mark.parametrize("seed", range(3))
+def test_columns_are_encoded_into_the_bytes_of_their_rows(tmp_path, kind, seed):
+    table = odd_table(seed)
+    for part in (table, *(table.select([name]) for name in table.column_names)):
+        columns, sink = columns_of(part)[3:], kind("out", tmp_path / "out")
+        assert sink.destination().rows_of_columns(columns) == list(map(sink.destination().row, columns))
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_parquet_file_has_the_values_and_the_given_types_of_its_input(tmp_path, seed):
+    table = odd_table(seed)
+    drive = Drive(ParquetFile("out", tmp_path / "out", table.schema))
+    drive.node._take_columns(columns_of(table), None)
+    drive.finish()
+    written = pq.read_table(tmp_path / "out")
+    assert written.schema == table.schema
+    assert list(map(repr, written.to_pylist())) == list(map(repr, table.to_pylist()))
+
+
+@pytest.mark.parametrize(
+    ("kind", "options", "refused"),
+    [
+        (ParquetFile, {"max_bytes": 9000}, 0),
+        (ArrowFile, {"max_rows": 700}, 0),
+        (ParquetFile, {"schema": {"x": "float32", "n": "uint16", "text": str, "more": date}}, 2),
+        (ParquetFile, {"schema": {"n": float, "x": int, "text": str}}, 1),
+        (ParquetFile, {"schema": {"n": str, "x": float, "text": str}}, 1000),
+        (CSVFile, {"escape_formulas": False, "columns": ["text", "more", "x", "n"], "delimiter": "\t"}, 0),
+        (CSVFile, {"escape_formulas": True, "encoding": "latin-1"}, 1),
+        (CSVFile, {"columns": ["n"]}, 1000),
+        (JSONLinesFile, {"max_bytes": 9000}, 0),
+        (JSONLinesFile, {"allow_nan": False}, 1),
+    ],
+)
+def test_a_run_on_columns_writes_and_refuses_what_one_on_rows_does(tmp_path, kind, options, refused):
+    rows = [{"n": n, "x": float(n), "text": "a"} for n in range(1000)]
+    rows[300]["n"], rows[301]["x"], rows[302]["x"] = -1, 0.1, float("nan")
+    rows[900]["text"], rows[901]["text"] = "=1+1", "東"
+    pq.write_table(pa.Table.from_pylist(rows), tmp_path / "in")
+    results = []
+    for source in (sw.Replay("rows", rows), Parquet("columns", tmp_path / "in")):
+        (folder := tmp_path / source.name).mkdir()
+        sink = kind("out", folder / "out", **options)
+        run = sw.Graph("g", source >> sink, sink.error >> sw.Collect("bad")).run_to_end()
+        results.append(({file.name: file.read_bytes() for file in folder.glob("out*")}, repr(run["bad"].items)))
+    assert results[0] == results[1]
+    assert len(run["bad"].items) == refused
+    assert run["columns"]._columns_wanted is not None
+    assert bool(run["out"]._columns_problem) == bool(refused)
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_a_file_from_columns_is_cut_back_to_a_checkpoint(tmp_path, is_killed):
+    table, path = odd_table(5), tmp_path / "out"
+    drive = Drive(ParquetFile("out", path))
+    drive.node._take_columns(columns_of(table)[:250], None)
+    state = drive.node.snapshot()
+    drive.node._take_columns(columns_of(table)[250:], None)
+    kill(drive) if is_killed else drive.finish()
+    drive = Drive(ParquetFile("out", path))
+    drive.node.restore(state)
+    drive.batch(table[250:].to_pylist()).finish()
+    assert pq.read_table(path)["int"] == table["int"]
