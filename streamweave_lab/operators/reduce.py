@@ -14,9 +14,9 @@ that it was used. There are two such notes:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from copy import deepcopy
-from typing import Any, Literal, Self, overload
+from typing import TYPE_CHECKING, Any, Literal, Self, overload
 
 from typing_extensions import TypeVar
 
@@ -35,7 +35,8 @@ from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.so_far import so_far
 from streamweave_lab.operators.function_base import NOT_VALUES, C, Failed, FunctionNode, check_key, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.operators.keyed.expiry import ExpiringNode, keyed_state
+from streamweave_lab.operators.keyed.expiry import keyed_state
+from streamweave_lab.operators.keyed.on_columns.node import KeyedOnColumns
 from streamweave_lab.operators.keyed.running_results import SendsRunningResults
 from streamweave_lab.operators.values.copies import PIECE, returns_copy
 from streamweave_lab.operators.values.restoring import own_converted, own_dict, own_state
@@ -52,6 +53,10 @@ from streamweave_lab.operators.windows.folds.reads import (
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.folds.several import combined, refuse_uncalled
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold
+from streamweave_lab.operators.windows.on_columns.needs import RUNNING_KERNELS, has_kernels, narrow_fields, why_rows
+
+if TYPE_CHECKING:
+    from streamweave_lab.operators.keyed.on_columns.batch import KeyedBatch
 
 T = TypeVar("T", bound=Any, default=Any)
 
@@ -62,7 +67,7 @@ class _NoInitialError(GraphError, TypeError):
     """A TypeError too, as for any argument that is missing."""
 
 
-class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, SendsRunningResults):
+class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningResults):
     """Keeps a value for every key, and sends each new one: `value = f(value, item)`, beginning with `initial`.
 
         sw.Reduce("total", lambda total, n: total + n, initial=0)  # 1, 2, 3 → 1, 3, 6
@@ -149,6 +154,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, SendsRunningResul
             parts = _named_folds(f)
             self._fold = combined(self, parts)
             self._row_layout = RowLayout(self, dict(parts), self._key, timed=False)
+            self._takes_keyed = has_kernels(self._fold, RUNNING_KERNELS)
             self._set_logic(self._fold.step)
             return
         if initial is _NOT_GIVEN:
@@ -324,9 +330,33 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode, SendsRunningResul
                 out.append(make_row(key, accumulator))
                 values[key] = accumulator
             except item_failure() as error:
+                if self._needed_rows:
+                    self._needed_rows.make_whole()
                 if not stopper_of(self).stops_at(item, error):
                     failed.append((len(out) + len(failed), error))
         return out, failed
+
+    # --- Columns ---
+
+    def _fields_needed(self) -> frozenset[str] | str:
+        if self._fold is None:
+            return "it has a function instead of aggregates such as sw.sum"
+        return why_rows(self._fold, self._key, has_kernel=self._takes_keyed) or super()._fields_needed()
+
+    def _ports_with_columns(self) -> Collection[str]:
+        return ("out",) if self._takes_keyed else ()
+
+    def _narrow_fields(self) -> Collection[str] | None:
+        return narrow_fields(self._fold, self._key)
+
+    def _take_keyed(self, batch: KeyedBatch) -> None:
+        from streamweave_lab.operators.keyed.on_columns.running import running_rows  # it imports NumPy
+
+        fold: Any = self._fold
+        maker: Any = self._row_maker
+        maker.learn(batch.columns)
+        rows: Any = running_rows(batch, fold, self._key_table, maker, self._key_columns())
+        self.send("out", rows, batch.times)
 
     # --- Checkpoints, shards and views of the state ---
 

@@ -15,7 +15,7 @@ import math
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from hashlib import blake2b
 from random import Random
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, HoldFullError
@@ -25,19 +25,24 @@ from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure, with_times
 from streamweave_lab.graph.node import Step
+from streamweave_lab.graph.on_columns import NeedsRows, TakesColumns
 from streamweave_lab.graph.port import Out, T
 from streamweave_lab.operators.combining.holding import HoldingNode, check_at_least_one
 from streamweave_lab.operators.contents.facts import Fact, Held, Parts
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.operators.keyed.expiry import ExpiringNode, keyed_state
+from streamweave_lab.operators.keyed.expiry import keyed_state
+from streamweave_lab.operators.keyed.on_columns.node import KeyedOnColumns
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.exact_time import plus
 from streamweave_lab.operators.values.restoring import own_dict
 from streamweave_lab.showing import instant
 
+if TYPE_CHECKING:
+    from streamweave_lab.operators.keyed.on_columns.batch import KeyedBatch
 
-class Take(Step[T, T]):
+
+class Take(Step[T, T], TakesColumns):
     """Sends the first `n` items, with their event times, and drops the rest.
 
         sw.Take("first", 2)  # 1, 2, 3 → 1, 2
@@ -76,6 +81,9 @@ class Take(Step[T, T]):
             self.send("out", taken.items, taken.times)
         if not self._left:
             self.stop_input()
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        self.on_batch("in", Batch(columns, times))  # it only slices them
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
@@ -168,7 +176,7 @@ class Sample(Step[T, T]):
         self._random.setstate(state)
 
 
-class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
+class Deduplicate(Step[T, T], KeyedOnColumns, HoldingNode):
     """Sends the first item of each key, and drops that key's items for the next `within` seconds of event time.
 
         sw.Deduplicate("new", lambda event: event.id, within=3600)
@@ -254,6 +262,24 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
             self.reject(item, error, time)
             return False
         return True
+
+    def _take_by_key(self, columns: Any, times: Any) -> None:
+        """Sort out the late rows of a batch of columns, and take the others."""
+        if times is None and not self._forever:
+            raise NeedsRows("its items have no event time")
+        if self._forever or times.seconds.min() >= self._reached:
+            super()._take_by_key(columns, times)
+            return
+        (late,) = (times.seconds < self._reached).nonzero()
+        (on_time,) = (times.seconds >= self._reached).nonzero()
+        if len(on_time):
+            super()._take_by_key(columns.at(on_time), times.at(on_time))
+        self._outbox_for("late").late(columns.at(late), times.at(late))
+
+    def _take_keyed(self, batch: KeyedBatch) -> None:
+        from streamweave_lab.operators.keyed.on_columns.choosing import remember_new_rows  # it imports NumPy
+
+        self.send("out", *batch.at(remember_new_rows(batch, self._key_table, self._within, self._hold)))
 
     def _key_limit(self) -> Bound:
         return Bound(

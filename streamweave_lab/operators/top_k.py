@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from itertools import islice, pairwise
 from operator import itemgetter
-from typing import Any, Generic, Literal, NamedTuple, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, overload
 
 from typing_extensions import TypeVar
 
@@ -28,7 +28,8 @@ from streamweave_lab.operators.contents.facts import Held, Items
 from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.operators.keyed.expiry import ExpiringNode, keyed_state
+from streamweave_lab.operators.keyed.expiry import keyed_state
+from streamweave_lab.operators.keyed.on_columns.node import KeyedOnColumns
 from streamweave_lab.operators.keyed.running_results import SendsRunningResults
 from streamweave_lab.operators.keyed.standings import Entry, Standings
 from streamweave_lab.operators.keyed.table import KeyedTable, Table
@@ -36,6 +37,10 @@ from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.restoring import own_dict, used_up
 from streamweave_lab.operators.values.tabular import Tabular
+from streamweave_lab.operators.windows.on_columns.few_rows import times_for
+
+if TYPE_CHECKING:
+    from streamweave_lab.operators.keyed.on_columns.batch import KeyedBatch
 
 T = TypeVar("T", bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
@@ -48,7 +53,7 @@ class Ranking(NamedTuple, Generic[K, T]):
     items: tuple[T, ...]
 
 
-class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, SendsRunningResults, Tabular, Generic[I_contra, K]):
+class TopK(Step[I_contra, Ranking[K, I_contra]], KeyedOnColumns, SendsRunningResults, Tabular, Generic[I_contra, K]):
     """Keeps the `k` items with the greatest `by(item)` for each key, and sends each new `Ranking(key, items)`.
 
         sw.TopK("longest", 3, lambda flight: flight.distance, key=lambda flight: flight.carrier)
@@ -169,6 +174,22 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, SendsRunningResul
                 out.append(ranking)
                 indexes.append(index)
         self.send("out", out, [batch.times[index] for index in indexes] if batch.times else None)
+
+    def _fields_needed(self) -> frozenset[str] | str:
+        if self._unique is not None:
+            return "with unique= it keeps an item of every player"
+        if (by := expression_of(self._by)) is not None and by.symbol == "tuple":
+            return "by= is a list instead of one name"
+        return super()._fields_needed()
+
+    def _take_keyed(self, batch: KeyedBatch) -> None:
+        """Make rows of only those items that enter a ranking."""
+        from streamweave_lab.operators.keyed.on_columns.choosing import entering_rows  # it imports NumPy
+
+        by: Any = expression_of(self._by)
+        ranked = [self._best.get(key, ((), ()))[0] for key in batch.keys]
+        columns, times = batch.at(entering_rows(batch, by, ranked, self._k))
+        self.on_batch("in", Batch(columns.tolist(), times_for(self, times)))
 
     def _state_views(self) -> Iterable[StateView]:
         return (StateView(self._standings, _describe_standings),) if self._unique else super()._state_views()

@@ -88,6 +88,7 @@ class CountingState(WindowState):
                 accumulator = step(accumulator, item)
             except item_failure() as error:
                 left = length_hint(remaining)
+                self.needed_rows.make_whole()
                 self.node.reject(item, error, time)
                 rejected += 1 + left - length_hint(remaining)  # with all later items, if the node has stopped
                 continue

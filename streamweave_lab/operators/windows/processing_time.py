@@ -95,6 +95,7 @@ class ProcessingTimeState(WindowState):
                     self._latest_event_time = times[index]
                 taken += 1
             except item_failure() as error:
+                self.needed_rows.make_whole()
                 self.node.reject(item, error, None if times is None else times[index])
         self.node.holds += taken
         self._item_count += taken

@@ -13,8 +13,7 @@ while, and sends the key's pane again for each.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from types import MappingProxyType
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from streamweave_lab.errors import StateError
@@ -38,8 +37,6 @@ class SlidingState(EventTimeState):
 
     dealt = staticmethod(dealing.sliding_windows)
     """Divides the saved windows when a run resumes on another number of shards."""
-    rows_ahead: Mapping[Any, dict[int, Any]] = MappingProxyType({})
-    """Only for `on_columns/few_rows.py`, which caches here the rows that it has made of the latest block of columns."""
 
     def take(self, batch: Batch) -> None:
         """Put each item into its panes. It is late if all its windows are closed."""

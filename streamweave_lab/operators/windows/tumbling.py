@@ -68,6 +68,7 @@ class TumblingState(EventTimeState):
         else:
             behind, behind_times = self._take_singly(items, times)
         if behind:
+            self.needed_rows.make_whole()
             self.take_behind(behind, behind_times)
 
     def _without_late(self, items: list[Any], times: list[float]) -> tuple[list[Any], list[float]]:
@@ -88,6 +89,7 @@ class TumblingState(EventTimeState):
         ]
         if not late_indexes:
             return items, times
+        self.needed_rows.make_whole()
         self.node._outbox_for("late").late(
             [items[index] for index in late_indexes], [times[index] for index in late_indexes]
         )
@@ -202,6 +204,7 @@ class TumblingState(EventTimeState):
             self.node.holds += taken
             self._expected_keys = len(window.panes)
         if failed:
+            self.needed_rows.make_whole()
             failed = [(index, self.error_of(error, times[index])) for index, error in failed]
             reject_each(self.node, Batch(items, times), sorted(failed, key=itemgetter(0)))
         return behind
@@ -241,6 +244,7 @@ class TumblingState(EventTimeState):
                     k, v = key(item), value(item)
                     grouped[k].append(v)
             except item_failure() as error:
+                self.needed_rows.make_whole()
                 index = len(items) - length_hint(remaining) - 1
                 if stopper_of(self.node).stops_at(item, self.error_of(error, time)):
                     return list(parts.values()), (behind, behind_times), failed, index

@@ -57,7 +57,7 @@ from streamweave_lab.operators.windows.folds.reads import (
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, learned_by_all
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold
 from streamweave_lab.operators.windows.late_rule import LateRule
-from streamweave_lab.operators.windows.on_columns.needs import why_rows
+from streamweave_lab.operators.windows.on_columns.needs import WINDOW_KERNELS, has_kernels, why_rows
 from streamweave_lab.operators.windows.options import (
     checked_early,
     checked_empty_for,
@@ -284,6 +284,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
                 f"every {size.every:g} s; that is much work for each item, so choose a greater every=",
                 stacklevel=2,
             )
+        self._has_kernel = isinstance(size, Tumbling | Sliding) and has_kernels(how, WINDOW_KERNELS)
+        """Whether NumPy can do its work on a batch of columns."""
         self._size = size
         self._key = key
         self._final = final
@@ -418,15 +420,26 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
 
     def _fields_needed(self) -> frozenset[str] | str:
         """Return the fields that it reads from columns, or a text that says why it needs rows."""
-        return why_rows(self._size, self._options.how, self._key) or super()._fields_needed()
+        size, how = self._size, self._options.how
+        if not isinstance(how, Fold):
+            return "its function is given the items of each pane"
+        if isinstance(size, Session) and how.merge is None:
+            return "Session windows keep their items for these aggregates"
+        if isinstance(size, Sliding) and size.overlap >= MANY_WINDOWS and not self._is_sliced:
+            return f"each item is in {size.overlap:,} windows"
+        if reason := why_rows(how, self._key, has_kernel=self._has_kernel):
+            return reason
+        if isinstance(size, Sliding) and not self._has_kernel:
+            return "an aggregate has a list instead of one name"
+        return super()._fields_needed()
 
     def _take_columns(self, columns: Any, times: Any) -> None:
         """Do with a batch of columns what `on_batch` does with rows. The imports are here as they load NumPy."""
         from streamweave_lab.operators.windows.on_columns.arrival_order import watch_columns
-        from streamweave_lab.operators.windows.on_columns.taking import quicker_as_rows, take_columns
+        from streamweave_lab.operators.windows.on_columns.taking import is_quicker_as_rows, take_columns
 
-        if (rows := quicker_as_rows(self._state, columns, times)) is not None:
-            self.on_batch("in", rows)
+        if not self._has_kernel or is_quicker_as_rows(self._state, len(columns)):
+            self._state.needed_rows.give(self, columns, times)
             return
         self._prepare_window_batch(columns, times)
         take_columns(self._state, columns, times)

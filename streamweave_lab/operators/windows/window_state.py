@@ -41,7 +41,10 @@ from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.key_memory import KeyMemory
 from streamweave_lab.operators.windows.late_rule import report_partly_late
+from streamweave_lab.operators.windows.on_columns.few_rows import NeededRows
+from streamweave_lab.operators.windows.on_columns.needs import narrow_fields
 from streamweave_lab.operators.windows.quiet_keys import QuietKeys
+from streamweave_lab.operators.windows.sizes import Sliding
 
 K = TypeVar("K", bound=Any)
 T = TypeVar("T", bound=Any)
@@ -117,6 +120,10 @@ class WindowState(ABC):
         if options.layout is not None:
             self.row_maker = options.layout.maker(copy=self.copy_result, zone=_zone_of(options.size))
         self.fold, self.make_result = self.choose_fold(options.how)
+        # Sliding windows may take the parts of a batch in later turns, or give them back, so their rows are whole.
+        fields = None if isinstance(options.size, Sliding) else narrow_fields(options.how, options.key)
+        self.needed_rows = NeededRows(fields)
+        """Makes the rows of a batch of columns."""
         node.holds = 0
         self.panes_to_send = 0
         """How many of the panes that are being sent in turns are left, as far as they were counted."""
@@ -246,11 +253,13 @@ class WindowState(ABC):
 
     def reject_timeless(self, items: list[Any]) -> None:
         """Reject items that have no event time."""
+        self.needed_rows.make_whole()
         for item in each_item(self.node, items, None):
             self.node.reject(item, NoEventTimeError(self.node.name))
 
     def reject(self, item: Any, error: BaseException, time: float | None) -> None:
         """Send an item by the port `error`."""
+        self.needed_rows.make_whole()
         self.node.reject(item, self.error_of(error, time), time)
 
     def error_of(self, error: BaseException, time: float | None) -> BaseException:
@@ -264,6 +273,8 @@ class WindowState(ABC):
 
     def send_late(self, late: list[tuple[Any, float]], partly_late: Sequence[tuple[Any, float]] = ()) -> None:
         """Note the `partly_late` items, and send the late ones by the port `late`. Each comes with its event time."""
+        if late or partly_late:
+            self.needed_rows.make_whole()
         if partly_late:
             self.note_partly_late([item for item, _ in partly_late], [time for _, time in partly_late])
         if late:

@@ -72,6 +72,8 @@ class AtOnce(NamedTuple):
     value: Callable[[Any], Any]
     take: Callable[[Any, list[Any]], Any]
     """Returns the accumulator after a step for each of these values, in order. If it raises, nothing has changed."""
+    add: Callable[[Any, Any], Any] | None = None
+    """Returns the accumulator after one value, for a fold that skips None. Aggregates can then share a `value`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -404,7 +406,7 @@ def _skipping_fold(
         present = [value for value in values if value is not None]
         return take_all(accumulator, present) if present else accumulator
 
-    at_once = AtOnce(value_of, take)
+    at_once = AtOnce(value_of, take, plus)
     plain = how.check is None  # only accumulators that change in place have a check
     skipping = Fold(
         how.initial, step, how.result, how.merge, plain=plain, at_once=at_once, name=name, of=f, check=how.check

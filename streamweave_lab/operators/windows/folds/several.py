@@ -6,7 +6,7 @@ place. Its source is generated, because a loop over the parts is twice as slow. 
 
     def aggregates(seen, item):
         a0, a1, = seen                  # the accumulators
-        a0 = step0(a0, item)            # a `plain` part returns a new value, and changes nothing
+        a0 += 1                         # a `plain` part gives a new value, and changes nothing
         check1(v1 := [value1(item)])    # a part that changes in place is first only asked
         a1 = take1(a1, v1)              # and changed at the end
         return a0, a1,
@@ -115,9 +115,17 @@ def _step(folds: list[Fold[Any, Any]]) -> Callable[[Any, Any], Any]:
     safe_lines: list[str] = []  # lines that change nothing in place
     last_lines: list[str] = []  # lines that do, but cannot fail any more
     unchecked: list[int] = []  # the numbers of the parts that may change in place, and may also fail
+    readers: dict[object, int] = {}  # for each distinct value, the first part that reads it
     for n, part in enumerate(folds):
         names[f"step{n}"] = part.step
-        if part.plain:
+        if part.name == "count" and part.of is None:
+            safe_lines.append(f"a{n} += 1")
+        elif part.plain and part.at_once is not None and part.at_once.add is not None:
+            names |= {f"value{n}": part.at_once.value, f"add{n}": part.at_once.add}
+            if (reader := readers.setdefault(identity(part.at_once.value), n)) == n:
+                safe_lines.append(f"v{n} = value{n}(item)")
+            safe_lines.append(f"if v{reader} is not None: a{n} = add{n}(a{n}, v{reader})")
+        elif part.plain:
             safe_lines.append(f"a{n} = step{n}(a{n}, item)")
         elif part.check is not None and part.at_once is not None:
             names |= {f"value{n}": part.at_once.value, f"check{n}": part.check, f"take{n}": part.at_once.take}

@@ -14,6 +14,7 @@ from __future__ import annotations
 import operator
 from collections.abc import Callable, Sequence
 from functools import cached_property, partial
+from itertools import pairwise
 from typing import Any
 
 import numpy as np
@@ -31,13 +32,14 @@ from streamweave_lab.graph.values.comparing import may_be_misordered
 from streamweave_lab.graph.values.node_warnings import note_tie
 from streamweave_lab.operators.windows.folds.arithmetic import warn_of_counted_false
 from streamweave_lab.operators.windows.folds.folds import Fold, written
+from streamweave_lab.operators.windows.folds.quantiles import Sketch
 
 
 def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns: Columns) -> list[Any]:
     """Return the accumulator of each group after its rows. Raises: NeedsRows, before any accumulator has changed."""
     # A fold with `parts` stands for several aggregates, and its accumulator is a tuple of theirs.
     parts = [fold] if fold.parts is None else list(fold.parts.values())
-    befores = [before] if fold.parts is None else list(zip(*before, strict=True))
+    befores = [before] if fold.parts is None else members_of(before, len(parts))
     values_by_expression: dict[str, _Values] = {}  # so that aggregates of the same field share its values
     afters: list[Sequence[Any]] = []
     for part, accumulators in zip(parts, befores, strict=True):
@@ -65,9 +67,21 @@ def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns:
         except user_failure():
             raise NeedsRows(f"sw.{part.name} must take these values of {expression} row by row") from None
     for index, part in enumerate(parts):
-        if part.name == "count_distinct":  # sets change in place, so only now that nothing can fail
-            afters[index] = list(map(operator.ior, befores[index], afters[index]))
+        if part.name in _IN_PLACE:  # only now that nothing can fail
+            for accumulator, new_values in zip(befores[index], afters[index], strict=True):
+                _IN_PLACE[part.name](accumulator, new_values)
+            afters[index] = befores[index]
     return list(afters[0]) if fold.parts is None else list(zip(*afters, strict=True))
+
+
+def members_of(tuples: Sequence[Any], width: int) -> list[Sequence[Any]]:
+    """Return the first member of each tuple, the second, and so on. `zip` would make an iterator for each tuple."""
+    return [list(map(operator.itemgetter(index), tuples)) for index in range(width)]
+
+
+def rows_by_group(group_of_row: Array, group_count: int) -> Array:
+    """Return the rows of the first group in their order, then those of the second, and so on."""
+    return group_of_row.astype(np.min_scalar_type(group_count)).argsort(kind="stable")  # linear for up to 16 bits
 
 
 class _Values:
@@ -145,6 +159,13 @@ class _Values:
         """Return the values of some rows."""
         return values_at(rows, self.vector, self.expression, self.columns)
 
+    def by_group(self, rows: Array) -> list[list[Any]]:
+        """Return for each group its values in these rows."""
+        of_row = self.of_row[rows]
+        values = self.at(rows[rows_by_group(of_row, self.group_count)])
+        ends = np.bincount(of_row, minlength=self.group_count).cumsum().tolist()
+        return [values[start:end] for start, end in pairwise([0, *ends])]
+
 
 def _count(before: Sequence[int], values: _Values) -> list[int]:
     if is_condition(values.expression) and not values.vector.values.all():
@@ -168,13 +189,13 @@ def _sum(before: Sequence[Any], values: _Values) -> list[Any]:
 
 def _mean(before: Sequence[tuple[int, float]], values: _Values) -> list[tuple[int, float]]:
     """Continue `(count, total)`."""
-    counts, totals = zip(*before, strict=True)
+    counts, totals = members_of(before, 2)
     return list(zip(_count(counts, values), values.added_to(totals, values.floats), strict=True))
 
 
 def _std(before: Sequence[tuple[int, float, float, float]], values: _Values) -> list[tuple[int, float, float, float]]:
     """Continue `(count, shift, sum, sum of squares)`. The sums are of differences from `shift`, the first value."""
-    counts, old_shifts, sums, squares = zip(*before, strict=True)
+    counts, old_shifts, sums, squares = members_of(before, 4)
     shifts = np.array(old_shifts)
     is_new = np.array(counts)[values.filled] == 0
     shifts[values.filled[is_new]] = values.floats[values.first_of()[is_new]]
@@ -306,16 +327,23 @@ def _in_order(part: Fold[Any, Any], before: Sequence[Any], places: _Values) -> l
     return after
 
 
-def _new_values(before: Sequence[set[Any]], values: _Values) -> list[set[Any]]:
-    """Return the distinct values of each group's rows. `folded` adds them to the sets at the end."""
-    # One row for each distinct pair of a group and a value.
-    pairs = Groups.of_codes(values.of_row, values.group_count).divided_by(values.vector).first_rows
-    sets: list[set[Any]] = [set() for _ in before]
-    for group, value in zip(values.of_row[pairs].tolist(), values.at(pairs), strict=True):
-        sets[group].add(value)
-    return sets
+def _distinct_values(_before: Sequence[set[Any]], values: _Values) -> list[list[Any]]:
+    """Return the distinct values of each group's rows. Labels may come several times."""
+    labels = values.vector.labels
+    if labels is not None and len(labels) * values.group_count > len(values.of_row):  # few may be repeated
+        return values.by_group(np.arange(len(values.of_row)))
+    return values.by_group(Groups.of_codes(values.of_row, values.group_count).divided_by(values.vector).first_rows)
 
 
+def _finite_values(_before: Sequence[Sketch], values: _Values) -> list[list[Any]]:
+    """Return the values of each group's rows, for quantiles."""
+    if not np.isfinite(values.floats).all():
+        raise ValueError
+    return values.by_group(np.arange(len(values.of_row)))
+
+
+_IN_PLACE: dict[str, Callable[[Any, list[Any]], object]] = {"count_distinct": set.update, "quantiles": Sketch.take}
+"""These accumulators change in place. Their `_STEPS` only return the values, which `folded` adds with this function."""
 _STEPS: dict[str, Callable[[Sequence[Any], _Values], list[Any]]] = {
     "count": _count,
     "sum": _sum,
@@ -325,7 +353,8 @@ _STEPS: dict[str, Callable[[Sequence[Any], _Values], list[Any]]] = {
     "last": _last,
     "min": partial(_extreme, np.minimum, operator.lt),
     "max": partial(_extreme, np.maximum, operator.gt),
-    "count_distinct": _new_values,
+    "count_distinct": _distinct_values,
+    "quantiles": _finite_values,
 }
 _STEPS_WITH_FOLD = {"min_by": _extreme_item, "max_by": _extreme_item, "first_by": _in_order, "last_by": _in_order}
 """Like `_STEPS`, by the name of the fold, but these take the fold itself as their first argument."""

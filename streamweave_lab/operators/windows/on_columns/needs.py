@@ -1,54 +1,64 @@
-"""Find out whether a Window can take its batches as columns.
+"""Find out whether a Window or a Reduce can take its batches as columns, and whether NumPy can then do its work.
 
-The engine asks when a run starts. Columns need tumbling or sliding windows, built-in aggregates, and field names or
-`sw.col` expressions instead of Python functions. For example, `sw.mean("temp")` with `key="sensor"` works on
-columns. `expression_of(f)` returns the expression that a function was made from, or None for the user's own.
+The engine asks when a run starts. Columns need built-in aggregates, and field names or `sw.col` expressions instead of
+Python functions. For example, `sw.mean("temp")` with `key="sensor"` works on columns. Where no NumPy code (a *kernel*)
+exists, as for sessions, the node makes rows of only the fields that it reads. `expression_of(f)` returns the expression
+that a function was made from, or None for the user's own.
 
 This module imports neither NumPy nor pyarrow, so that graphs without columns do not load them.
 """
 
 from __future__ import annotations
 
-from streamweave_lab.graph.fields.expressions import Expression
+from collections.abc import Collection
+from typing import Any
+
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.operators.windows.folds.folds import Fold
-from streamweave_lab.operators.windows.sizes import Size, Sliding, Tumbling
-from streamweave_lab.operators.windows.slices.merging import merges_slices
-from streamweave_lab.operators.windows.sliding import MANY_WINDOWS
+from streamweave_lab.operators.windows.folds.reads import may_keep_items, reads_of
 
-_AGGREGATES = ("count", "count_distinct", "first", "last", "max", "max_by", "mean", "min", "min_by", "std", "sum")
-"""The names of the folds (aggregates) that work on columns and read at most one expression."""
+RUNNING_KERNELS = ("count", "first", "last", "max", "mean", "min", "std", "sum")
+"""The names of the folds (aggregates) that have a kernel in Reduce."""
 _OF_PAIRS = ("first_by", "last_by")
 """`sw.first` and `sw.last` with `by=`. Their expression is a pair: the field `by=`, and the value."""
+WINDOW_KERNELS = (*RUNNING_KERNELS, *_OF_PAIRS, "count_distinct", "max_by", "min_by", "quantiles")
+"""Those that have one in tumbling and sliding windows."""
 
 
-def why_rows(size: Size, how: object, key: object) -> str | None:
-    """Return a text that says why a Window with these arguments needs rows; None if it can take columns.
-
-    `how` is the Window's fold or function. The text is the end of a sentence for the user.
-    """
-    if not isinstance(size, Tumbling | Sliding):
-        return f"{type(size).__name__} windows take only rows"
-    # With `merges_slices`, an item is added only to one slice of time, and not to each window that contains it.
-    if isinstance(size, Sliding) and size.overlap >= MANY_WINDOWS and not merges_slices(how):
-        return f"each item is in {size.overlap:,} windows"
-    if not isinstance(how, Fold):  # a pane is one window of one key
-        return "its function is given the items of each pane"
+def why_rows(how: Fold[Any, Any], key: object, *, has_kernel: bool) -> str | None:
+    """Return why a node with these arguments needs whole rows, as the end of a sentence; None if it does not."""
     if key is not None and expression_of(key) is None:
         return "key= is a function instead of a name"
-    aggregates = [how] if how.parts is None else list(how.parts.values())  # a dict of folds has them as `parts`
-    for part in aggregates:
-        if part.name not in (*_AGGREGATES, *_OF_PAIRS):
+    for part in _aggregates(how):
+        if part.name not in WINDOW_KERNELS:
             return f"sw.{part.name or 'Fold'} takes only rows"
-        if part.of is None:  # `of` gives the value of an item, and sw.count() needs none
-            continue
-        expression = expression_of(part.of)
-        if expression is None or _reads_a_list(part.name, expression):
-            return f"sw.{part.name} has a function or a list instead of one name"
+        if part.of is not None and expression_of(part.of) is None:  # sw.count() reads nothing
+            return f"sw.{part.name} has a function instead of a name"
+        if may_keep_items(part) and not has_kernel:
+            return f"sw.{part.name} keeps whole items"
     return None
 
 
-def _reads_a_list(fold_name: str, expression: Expression) -> bool:
+def has_kernels(how: object, kernels: Collection[str]) -> bool:
+    """Return whether all aggregates in `how` are among `kernels`, and none was given a list of names."""
+    return isinstance(how, Fold) and all(part.name in kernels and not _reads_a_list(part) for part in _aggregates(how))
+
+
+def narrow_fields(how: object, key: object) -> frozenset[str] | None:
+    """Return the fields that the rows of a node must have, if it takes columns; None for all."""
+    if not isinstance(how, Fold) or may_keep_items(how):
+        return None
+    fields = frozenset(name for read in reads_of(how) for name in read.fields or ())
+    return fields if (expression := expression_of(key)) is None else fields.union(expression.fields)
+
+
+def _aggregates(how: Fold[Any, Any]) -> Collection[Fold[Any, Any]]:
+    return [how] if how.parts is None else how.parts.values()
+
+
+def _reads_a_list(part: Fold[Any, Any]) -> bool:
     """Return whether a fold was given a list of names, as in `sw.max(["a", "b"])`, which becomes a tuple expression."""
-    arguments = expression.operands if fold_name in _OF_PAIRS else (expression,)
+    if (expression := expression_of(part.of)) is None:
+        return False
+    arguments = expression.operands if part.name in _OF_PAIRS else (expression,)
     return any(argument.symbol == "tuple" for argument in arguments)

@@ -22,9 +22,10 @@ from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
-from streamweave_lab.operators.windows.on_columns.few_rows import are_few, rows_for
+from streamweave_lab.operators.windows.on_columns import few_rows
 from streamweave_lab.operators.windows.on_columns.placing import add_to_panes, intervals, send_late
 from streamweave_lab.operators.windows.open_windows import OpenWindow
+from streamweave_lab.operators.windows.slices.state import SlicedState
 from streamweave_lab.operators.windows.sliding import SlidingState
 
 S = TypeVar("S", bound=SlidingState)
@@ -33,6 +34,14 @@ _MOST_COPIES = 32_768
 """Each row is copied for each of its windows. So many copies are made at a time."""
 _ROWS_OF_A_PANE = 6
 """With fewer rows for each pane, it is quicker to make the rows than to work on their columns."""
+
+
+def are_few(state: SlidingState, rows: int) -> bool:
+    """Return whether a batch of this many rows is processed faster as plain rows than as columns."""
+    if isinstance(state, SlicedState):  # it takes each row only once
+        return rows < few_rows.FEWEST_ROWS
+    overlap: int = state.options.size.overlap  # the number of windows of each row
+    return rows * overlap < few_rows.FEWEST_COPIES
 
 
 def take_sliding(state: SlidingState, columns: Columns, times: Times) -> None:
@@ -54,7 +63,7 @@ def take_part(state: S, take: Callable[[S, Columns, Times], None], columns: Colu
         except NeedsRows as reason:
             # The run's Status shows this reason.
             state.node._columns_problem = str(reason)  # type: ignore[attr-defined]  # the node is a Window
-    return state.take_rows(rows_for(state, columns), times.tolist())
+    return state.take_rows(state.needed_rows.of(columns), times.tolist())
 
 
 def report_late(
@@ -79,7 +88,7 @@ def _take(state: SlidingState, columns: Columns, times: Times) -> None:
     if (key := expression_of(state.options.key)) is not None:  # None if the Window has no key
         by_pane, _ = by_code_and_key(interval_of_row, len(bounds), key, columns)
     if len(columns) < _ROWS_OF_A_PANE * len(by_pane.first_rows):
-        state.take_rows(rows_for(state, columns), times.tolist())
+        state.take_rows(state.needed_rows.of(columns), times.tolist())
         return
     cells = [state.cell_of(time) for time in times.seconds[by_cell.first_rows].tolist()]
     if any(cell.sent for cell in cells):  # those of its windows whose results were sent already

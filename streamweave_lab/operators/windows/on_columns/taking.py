@@ -1,6 +1,6 @@
 """Give a batch of columns (NumPy arrays instead of a list of rows) to the code for its kind of window.
 
-The Window node first asks `quicker_as_rows`, and otherwise calls `take_columns`. `state` has the node's open windows,
+The Window node first asks `is_quicker_as_rows`, or else calls `take_columns`. `state` has the node's open windows,
 and `times` the event time of each row. If columns cannot give exactly the result of rows, `NeedsRows` is raised before
 any row is taken, and the engine tries again with smaller batches or with rows.
 """
@@ -9,23 +9,22 @@ from __future__ import annotations
 
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.times import Times
-from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.on_columns import NeedsRows
-from streamweave_lab.operators.windows.on_columns.few_rows import are_few, rows_for
+from streamweave_lab.operators.windows.on_columns import few_rows
 from streamweave_lab.operators.windows.on_columns.placing import take_tumbling
 from streamweave_lab.operators.windows.on_columns.slices import take_sliced
-from streamweave_lab.operators.windows.on_columns.sliding import take_sliding
+from streamweave_lab.operators.windows.on_columns.sliding import are_few, take_sliding
 from streamweave_lab.operators.windows.slices.state import SlicedState
 from streamweave_lab.operators.windows.sliding import SlidingState
 from streamweave_lab.operators.windows.tumbling import TumblingState
 from streamweave_lab.operators.windows.window_state import WindowState
 
 
-def quicker_as_rows(state: WindowState, columns: Columns, times: Times | None) -> Batch | None:
-    """Return the batch as rows if it is too small for sliding windows to gain from columns; else None."""
-    if times is None or not isinstance(state, SlidingState) or not are_few(state, len(columns)):
-        return None
-    return Batch(rows_for(state, columns), times.tolist())
+def is_quicker_as_rows(state: WindowState, rows: int) -> bool:
+    """Return whether a batch of so many rows is too small to gain from columns."""
+    if isinstance(state, SlidingState):
+        return are_few(state, rows)
+    return rows < few_rows.FEWEST_ROWS // 4  # tumbling windows have the least fixed cost
 
 
 def take_columns(state: WindowState, columns: Columns, times: Times | None) -> None:
@@ -37,5 +36,5 @@ def take_columns(state: WindowState, columns: Columns, times: Times | None) -> N
     elif isinstance(state, SlicedState):  # before SlidingState, of which it is a subclass
         take_sliced(state, columns, times)
     else:
-        assert isinstance(state, SlidingState)  # noqa: S101 - other kinds of windows never ask for columns
+        assert isinstance(state, SlidingState)  # noqa: S101 - other kinds of windows have no kernel
         take_sliding(state, columns, times)
