@@ -64,7 +64,8 @@ def test_rows_begin_at_the_first_node_that_needs_them_and_later_nodes_say_so() -
         (stats({"hot": sw.max(lambda row: row["temp"])}), "sw.max has a function"),
         (stats(sw.fold(0, lambda n, _: n + 1)), "sw.fold takes only rows"),
         (stats(lambda pane: len(pane.items)), "the items of each pane"),
-        (stats(size=sw.Session(gap="1min")), "Session windows"),
+        (stats(sw.first("temp"), sw.Session(gap="1min")), "Session windows keep their items"),
+        (stats(sw.max_by("temp"), sw.Counting(5)), "sw.max_by keeps whole items"),
     ],
 )
 def test_a_window_says_which_argument_needs_rows(window: Any, reason: str) -> None:

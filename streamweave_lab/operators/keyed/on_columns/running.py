@@ -1,7 +1,7 @@
 """The running aggregates of Reduce for a batch of columns: the result after each row, and the accumulators at the end.
 
 Each key gets a *run* of places in one array: first its value before the batch, and then its rows in their order. With
-the totals a = 10 and b = 0, the rows a 1, b 2, a 3 are laid out as [10, 1, 3 | 0, 2], and add up to [10, 11, 14 | 0, 2].
+the totals a = 10 and b = 0, the rows a 1, b 2, a 3 are laid out as [10, 1, 3 | 0, 2], and become [10, 11, 14 | 0, 2].
 
 Floats are added in the order of their rows, so each bit is as in `folds/arithmetic.py`. Where a function of `_RUNNING`
 cannot promise the values and types of rows, it raises a bare exception, which `running_rows` turns into `NeedsRows`.

@@ -54,7 +54,7 @@ class NeededRows:
     def give(self, node: Node, columns: Columns, times: Times | None) -> None:
         """Have the node's `on_batch` take a batch."""
         node.on_batch("in", Batch(self.of(columns), times_for(node, times)))
-        if self._block is None:
+        if not self._cached:
             self._narrow = None
 
     def of(self, columns: Columns) -> list[Any]:
@@ -65,7 +65,6 @@ class NeededRows:
             if self._has_cached(columns, places):
                 cached, first = self._cached, self._first
                 return [cached[place - first] for place in places]
-        self._block = None
         self._cached = []
         return self._converted(columns)
 
@@ -83,16 +82,18 @@ class NeededRows:
     def _has_cached(self, columns: Columns, places: Sequence[int]) -> bool:
         """Put the rows with these indexes into the cache if that pays, and return whether they are there."""
         low, high = min(places), max(places)
-        if columns.block is self._block and self._first <= low <= high < self._first + len(self._cached):
+        is_ahead = columns.block is self._block and self._first <= low
+        end = self._first + len(self._cached)
+        if is_ahead and high < end:
             return True
-        if high - low >= _CACHED_ROWS // 2:
+        self._block = columns.block
+        self._first = low
+        if not is_ahead or high >= min(low, end) + _CACHED_ROWS:  # as after a Filter that keeps few rows
             return False
         try:
             self._cached = self._converted(type(columns)(columns.block)[low : low + _CACHED_ROWS])
         except user_failure():  # a cell that Python cannot hold must not fail here, as a Filter may drop its row
             return False
-        self._block = columns.block
-        self._first = low
         return True
 
     def _converted(self, columns: Columns) -> list[Any]:

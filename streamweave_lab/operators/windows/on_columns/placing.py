@@ -14,8 +14,11 @@ Its argument only names the action in an error message.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
+from itertools import repeat
 from math import inf
+from operator import getitem, setitem
 from typing import Any
 
 import numpy as np
@@ -26,6 +29,7 @@ from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.windows.on_columns.folding import folded
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow
 from streamweave_lab.operators.windows.tumbling import TumblingState
@@ -141,16 +145,19 @@ def _fold_groups(
 ) -> None:
     """Add the rows of each group to the pane with its key and window. Raises: NeedsRows."""
     # If checkpoints track the changes of a window, mark ("touch") its keys, so that the next checkpoint writes them.
-    touchers = {window: window.table.toucher() for window in dict.fromkeys(windows) if window.table is not None}
+    distinct_windows = set(windows)
+    touchers = {window: window.table.toucher() for window in distinct_windows if window.table is not None}
     if any(touchers.values()):
         for window, key in zip(windows, keys, strict=True):
             if touch := touchers.get(window):
                 touch(key)
     panes_of_group = [window.panes for window in windows]
-    before = [panes[key] for panes, key in zip(panes_of_group, keys, strict=True)]
+    if state.fold.plain and all(type(window.panes) is Accumulators for window in distinct_windows):
+        before = list(map(dict.get, panes_of_group, keys, repeat(state.fold.initial)))  # no call for each new key
+    else:
+        before = list(map(getitem, panes_of_group, keys))
     after = folded(state.fold, before, groups, columns)
-    for panes, key, accumulator in zip(panes_of_group, keys, after, strict=True):
-        panes[key] = accumulator
+    deque(map(setitem, panes_of_group, keys, after), maxlen=0)  # a loop in C
 
 
 def send_late(state: EventTimeState, columns: Columns, times: Times, rows: Array) -> None:

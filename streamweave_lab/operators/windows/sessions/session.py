@@ -16,11 +16,13 @@ marks it as changed for the next checkpoint, and `node.holds` counts the items t
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from heapq import heappop, heappush, merge
 from itertools import chain, takewhile
 from math import inf, isfinite
+from operator import itemgetter
 from typing import Any
 
 from streamweave_lab.graph.batch import Batch
@@ -67,6 +69,9 @@ MAX_IN_TUPLE = 16
 
 _SORTED_AT_ONCE = 1000
 """How many due sessions are sorted between two pauses."""
+
+_start_of = itemgetter(START)
+_end_of = itemgetter(END)
 
 _Sessions = tuple[OpenSession, ...] | SessionList
 """The sessions of one key, the earliest first."""
@@ -179,29 +184,39 @@ class SessionState(WindowState):
         if not start < end < inf:
             raise ValueError(f"the event time {time} belongs to no session; it must be finite")
         of_key = self._sessions.get(key, ())
-        if not of_key:
-            check_key(key)  # raises for a coroutine or a generator
         # Find the sessions that the item overlaps. In a tuple they are those from index `low` to before `high`.
         low = high = 0
-        if isinstance(of_key, SessionList):
-            overlapped = tuple(takewhile(lambda session: session[START] < end, of_key.after(time)))
-        else:
-            low = high = _first_after(of_key, time)
-            while high < len(of_key) and of_key[high][START] < end:
-                high += 1
+        if not of_key:
+            check_key(key)  # raises for a coroutine or a generator
+            overlapped: tuple[OpenSession, ...] = ()
+        elif isinstance(of_key, tuple):
+            low = bisect_right(of_key, time, key=_end_of)
+            high = bisect_left(of_key, end, low, key=_start_of)
             overlapped = of_key[low:high]
+        else:
+            overlapped = tuple(takewhile(lambda session: session[START] < end, of_key.after(time)))
         if not overlapped and (end <= self._closed_until or end <= self._promised):
             return False
-        accumulator = self._accumulate(overlapped, item)
-        serial = self._next_arrival
-        unsent_items = 0
-        if overlapped:
-            serial = overlapped[0][SERIAL]
-            start = min(start, overlapped[0][START])
-            unsent_items = sum([session[UNSENT_ITEMS] for session in overlapped])
-            if end < overlapped[-1][END]:
-                end = overlapped[-1][END]
-                self._note_disorder()
+        fold_input = (self._next_arrival, item) if self._numbers_items else item
+        if not overlapped:
+            serial, unsent_items = self._next_arrival, 0
+            initial = self.fold.initial if self._initial.is_shared else self._initial[None]
+            accumulator = self.fold.step(initial, fold_input)
+        else:
+            serial, first_start, last_end, _, unsent_items, accumulator = overlapped[0]
+            if len(overlapped) == 1:
+                accumulator = self.fold.step(accumulator, fold_input)
+            else:
+                accumulator = self._merged(overlapped, fold_input)
+                unsent_items = sum([session[UNSENT_ITEMS] for session in overlapped])
+                last_end = overlapped[-1][END]
+            if first_start < start:
+                start = first_start
+            if end < last_end:
+                end = last_end
+                if self._watches_order:
+                    self._watches_order = False
+                    warn_of_arrival_order(self.node, self.options.how)
         sent = end <= self._passed  # then the item is a correction, which is sent below
         if not sent:
             unsent_items += 1
@@ -209,11 +224,14 @@ class SessionState(WindowState):
         self._next_arrival += 1
         if isinstance(of_key, SessionList):
             of_key.replace(overlapped, session)
-        elif len(of_key) <= 1 and high - low == len(of_key):  # a shortcut for the usual case: the key has no other
+        elif high - low == len(of_key):  # a shortcut for the usual case: the key has no other
             self._sessions[key] = (session,)
         else:
-            self._store(key, (*of_key[:low], session, *of_key[high:]))
-        self._schedule(key, session)
+            changed = [*of_key]
+            changed[low:high] = (session,)
+            self._store(key, tuple(changed))
+        if end < self._deadline_by_key.get(key, inf) or sent:
+            self._schedule(key, session)
         if sent:
             self.send([_due_pane(key, session)])
         else:
@@ -221,12 +239,6 @@ class SessionState(WindowState):
             if self.options.early:
                 self._changed[serial] = key
         return True
-
-    def _note_disorder(self) -> None:
-        """Warn, once and only for `sw.first` or `sw.last`, that an item has arrived out of time order."""
-        if self._watches_order:
-            self._watches_order = False
-            warn_of_arrival_order(self.node, self.options.how)
 
     def _store(self, key: Any, of_key: tuple[OpenSession, ...]) -> None:
         """Store the sessions of a key in the container that suits their number."""
@@ -236,15 +248,10 @@ class SessionState(WindowState):
         else:
             self._sessions[key] = of_key
 
-    def _accumulate(self, overlapped: tuple[OpenSession, ...], item: Any) -> Any:
-        """Return the accumulator of these sessions and the item together."""
+    def _merged(self, overlapped: tuple[OpenSession, ...], fold_input: Any) -> Any:
+        """Return the accumulator of several sessions and of the item that joins them."""
         fold = self.fold
-        fold_input = (self._next_arrival, item) if self._numbers_items else item
-        if len(overlapped) == 1:
-            return fold.step(overlapped[0][ACCUMULATOR], fold_input)
         accumulator = fold.step(self._initial[None], fold_input)
-        if not overlapped:
-            return accumulator
         assert fold.merge is not None  # noqa: S101 - `choose_fold` has seen to it
         merged = overlapped[0][ACCUMULATOR]
         for session in overlapped[1:]:
@@ -286,21 +293,21 @@ class SessionState(WindowState):
     def _due_of_few(self, key: Any, of_key: tuple[OpenSession, ...]) -> list[_KeySession]:
         """Return the sessions of a key that are due, and forget those that accept no more items."""
         passed, closed_until = self._passed, self._closed_until
-        due = [(key, session) for session in of_key if session[END] <= passed and not session[IS_SENT]]
+        due = []
+        still_open = []
         for session in of_key:
-            if session[END] <= closed_until:
-                self._closed_sessions.note(key, session[END])
-        if of_key[-1][END] <= closed_until:
+            end = session[END]
+            if end <= passed and not session[IS_SENT]:
+                due.append((key, session))
+            if end <= closed_until:
+                self._closed_sessions.note(key, end)
+            else:
+                still_open.append(_as_sent(session) if end <= passed else session)
+                self._schedule(key, still_open[-1])
+        if still_open:
+            self._sessions[key] = tuple(still_open)
+        else:
             del self._sessions[key]
-            return due
-        still_open = [
-            _as_sent(session) if session[END] <= passed else session
-            for session in of_key
-            if session[END] > closed_until
-        ]
-        self._sessions[key] = tuple(still_open)
-        for session in still_open:
-            self._schedule(key, session)
         return due
 
     def _due_of_many(self, key: Any, of_key: SessionList, passed_before: float) -> Iterator[_KeySession]:
@@ -428,14 +435,6 @@ class SessionState(WindowState):
         self._promised = promised
 
 
-def _first_after(of_key: tuple[OpenSession, ...], time: float) -> int:
-    """Return the index of a key's first session that ends after `time`. It is usually one of the last."""
-    index = len(of_key)
-    while index and time < of_key[index - 1][END]:
-        index -= 1
-    return index
-
-
 def _converted(convert: Callable[[Any], Any], of_key: _Sessions) -> tuple[OpenSession, ...]:
     """Return these sessions with converted accumulators."""
     return tuple([(*session[:ACCUMULATOR], convert(session[ACCUMULATOR])) for session in of_key])
@@ -479,7 +478,7 @@ def _by_end(rows: Iterable[_KeySession | None]) -> Iterator[_KeySession | None]:
 
 def _order(row: _KeySession) -> tuple[float, float, int]:
     """Sort by end, then by start, then by serial number."""
-    serial, start, end, *_ = row[1]
+    serial, start, end, _, _, _ = row[1]
     return end, start, serial
 
 

@@ -16,7 +16,7 @@ batches, shards or a resume.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Sized
 from typing import Any, TypeVar
 
 from streamweave_lab.operators.contents.slices import chunks_of
@@ -45,7 +45,7 @@ class Stacks:
         self.changed: set[int] = set()
         """The slices that have got items after a window with them was merged. The caller must add these."""
 
-    def merging(self, window: int) -> Generator[None, None, list[tuple[Any, Entry]]]:
+    def merging(self, window: int) -> Generator[None, None, Iterator[tuple[Any, Entry]]]:
         """Return the keys of the window with this number, in arrival order, each with its Entry. Do not change them."""
         grid, front, back = self._slices.grid, self._front, self._back
         low = window * grid.stride
@@ -80,7 +80,10 @@ class Stacks:
                 earlier = merged.get(key)
                 merged[key] = later if earlier is None else merge(earlier, later)
             yield
-        return sorted(merged.items(), key=_arrival)
+        arrivals = [arrival for arrival, _ in merged.values()]
+        keys, entries = list(merged), list(merged.values())
+        order = sorted(range(len(keys)), key=arrivals.__getitem__)
+        return zip(map(keys.__getitem__, order), map(entries.__getitem__, order), strict=True)
 
 
 class _Stack:
@@ -134,13 +137,8 @@ class _Stack:
             yield
 
 
-def in_chunks(values: Collection[T]) -> Iterable[Iterable[T]]:
+def in_chunks(values: Iterable[T]) -> Iterable[Iterable[T]]:
     """Return the values in chunks, each of which is short work."""
-    if len(values) <= _KEYS_PER_CHUNK:
+    if isinstance(values, Sized) and len(values) <= _KEYS_PER_CHUNK:
         return (values,)
     return chunks_of(values, _KEYS_PER_CHUNK)
-
-
-def _arrival(pair: tuple[Any, Entry]) -> int:
-    _key, (arrival, _accumulator) = pair
-    return arrival
