@@ -48,9 +48,8 @@ def whole_rows(monkeypatch: Any) -> list[int]:
 def results(table: Any, node: Any) -> list[Any]:
     run = sw.Graph("g", sw.Replay("rows", table, time="at", lag=20) >> node >> sw.Collect("out")).run_to_end()
     status = run.status().node(node.name)
-    if run.status().cluster is None:  # between shards, whole items travel as rows
-        assert status.on_columns
-        assert "Some batches were rows" not in status.columns_note
+    assert status.on_columns
+    assert "Some batches were rows" not in status.columns_note
     return run["out"].items
 
 
@@ -112,9 +111,7 @@ def test_estimated_quantiles_are_exactly_those_of_rows(size: Any) -> None:
     ],
 )
 def test_few_whole_rows_are_made(node: Any, whole_rows: list[int]) -> None:
-    run = sw.Graph("g", sw.Replay("rows", readings(3), time="at", lag=20) >> node >> sw.Count("n")).run_to_end(
-        shards=None
-    )
+    run = sw.Graph("g", sw.Replay("rows", readings(3), time="at", lag=20) >> node >> sw.Count("n")).run_to_end()
     assert run.status().node("node").on_columns
     assert sum(whole_rows) < 100
 
@@ -161,10 +158,10 @@ def random_keyed_graph(seed: int) -> sw.Graph:
 
 
 def outcome_and_state(seed: int) -> dict[str, Any]:
-    run = random_keyed_graph(seed).run_to_end(shards=None)
-    states = {name: written(run[name]._key_table.values) for name in ("running", "other", "best", "new")}
+    run = random_keyed_graph(seed).run_to_end()
+    states = {name: written(run[name]._key_table.values) for name in ("running", "other", "best")}
     ages = [list(each.ages.values) for name in states if (each := run[name]._key_expiry)]
-    return outcome(run) | states | {"ages": ages}
+    return outcome(run) | states | {"ages": ages, "new": list(run["new"].snapshot()["last"].items())}
 
 
 @pytest.mark.parametrize("seed", range(examples(10)))
