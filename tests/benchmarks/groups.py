@@ -38,6 +38,7 @@ MODULES = (
     "files_memory",
     "folders",
     "tables",
+    "operators",
     "postgres_table",
     "redis_streams",
     "kafka",

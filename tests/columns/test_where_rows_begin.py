@@ -138,3 +138,27 @@ print(run["out"].items, run.status().node("valid").columns_note)
 """
     said = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout
     assert said.startswith("[{'temp': 1.0}] Rows begin at the source: pyarrow cannot be imported")
+
+
+def advice_for(source: Any, step: Any) -> list[str]:
+    run = sw.Graph("g", source >> step >> sw.Count("out")).run_to_end()
+    return [each.sentence for each in run.explain().of("rows")]
+
+
+def test_explain_says_where_many_rows_begin_and_what_to_write_instead() -> None:
+    many = pa.table({"n": range(60_000)})
+    (sentence,) = advice_for(sw.Replay("rows", many), sw.Assign("more", odd=lambda row: row["n"] % 2))
+    assert sentence.startswith("rows begin at more")
+    assert all(words in sentence for words in ("odd= is a function", "sw.when", "sw.MapBatches"))
+    decimals = many.cast(pa.schema({"n": pa.decimal128(20)}))
+    (sentence,) = advice_for(sw.Replay("rows", decimals), sw.Filter("some", sw.col("n") > 5))
+    assert "many batches become rows at some" in sentence
+    assert "'n' has the type decimal" in sentence
+
+
+def test_explain_is_silent_about_columns_few_rows_slow_rows_and_lists() -> None:
+    many = pa.table({"n": range(60_000)})
+    assert not advice_for(sw.Replay("rows", many), sw.Filter("some", sw.col("n") > 5))
+    assert not advice_for(sw.Replay("rows", many[:1000]), sw.Map("copy", dict))
+    assert not advice_for(sw.Replay("rows", many), sw.Delay("wait", "1min"))
+    assert not advice_for(sw.Replay("rows", range(60_000)), sw.Map("copy", int))

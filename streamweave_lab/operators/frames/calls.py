@@ -73,7 +73,8 @@ class TableCalls:
                 given[name] = pa.nulls(len(array), self._types[name])
         types = {name: array.type for name, array in given.items() if not pa.types.is_null(array.type)}
         self._types = types | self._types  # an odd value changes a known type only if the function accepts it
-        arrays = arrays_in(f(as_format(pa.table(given), self._format)), len(items), self._name)
+        table, given = as_format(given, self._format)
+        arrays = arrays_in(f(table), len(items), self._name)
         self._types |= types
         # The other columns keep the values that have come, of which Arrow may have lost the class or the zone.
         changed = {name: array for name, array in arrays.items() if not _is_same(given.get(name), array)}

@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from streamweave_lab.columns.arrays import plain_array
+from streamweave_lab.columns.arrays import is_plain, plain_array
 from streamweave_lab.operators.calls.attempts import WrongResultsError
 from streamweave_lab.showing import how_many, show
 
@@ -33,21 +33,31 @@ def array_of_cells(name: str, cells: list[Any]) -> Any:
     )
 
 
-def as_format(table: Any, library: str) -> Any:
-    """Return an Arrow table as the function wants it."""
+def as_format(arrays: dict[str, Any], library: str) -> tuple[Any, dict[str, Any]]:
+    """Return a table as the function wants it, and the arrays that come back if the function changes nothing."""
     if library == "arrow":
-        return table
+        return pa.table(arrays), arrays
     module = import_module(library)
-    if library == "polars":
-        return module.from_arrow(table)
-    return module.DataFrame({name: _series(module, table[name]) for name in table.column_names})
+    if library == "pandas":
+        return module.DataFrame({name: _series(module, array) for name, array in arrays.items()}), arrays
+    frame = module.from_arrow(pa.table({name: _for_polars(array) for name, array in arrays.items()}))
+    retyped = [name for name, array in arrays.items() if pa.types.is_timestamp(array.type) or not is_plain(array.type)]
+    return frame, arrays | {name: plain_array(frame[name].to_arrow()) for name in retyped}
+
+
+def _for_polars(array: Any) -> Any:
+    """Return times with an offset such as +05:30 in UTC. Polars has fixed offsets only of whole hours."""
+    zone = getattr(array.type, "tz", None) or ""
+    return array.view(pa.timestamp(array.type.unit, "UTC")) if ":" in zone and not zone.endswith(":00") else array
 
 
 def _series(pandas: Any, column: Any) -> Any:
     """Return a column for pandas. A missing value must not turn the whole numbers of other rows into floats."""
     if pa.types.is_null(column.type):
         return np.full(len(column), np.nan)
-    if pa.types.is_struct(column.type):
+    if pa.types.is_map(column.type):  # Arrow could not read its lists of pairs back
+        return column.to_pandas(types_mapper=pandas.ArrowDtype)
+    if pa.types.is_nested(column.type):
         return pandas.Series(column.to_pylist(), dtype=object)
     nullable = {pa.int64(): pandas.Int64Dtype(), pa.bool_(): pandas.BooleanDtype()}
     return column.to_pandas(types_mapper=nullable.get if column.null_count else None)
