@@ -114,7 +114,7 @@ class Route(Node, Inlet[T], TakesSettings, TakesColumns, Generic[T]):
         from streamweave_lab.columns.evaluation import rows_where
 
         rest = np.arange(len(columns))
-        rows_by_port = {}
+        rows_by_port: dict[str, Any] = {}
         for port, predicate in self._predicates.items():
             if len(rest):
                 expression: Any = expression_of(predicate)

@@ -197,6 +197,7 @@ NODES: list[sw.Node] = [
     sw.SetTime("set_time", "value"),
     sw.TopK("top_unique", 2, value, key=key, unique=lambda row: time(row) % 4),
     sw.Rolling("rolling", {"sum": sw.sum("value"), "before": sw.previous("value")}, "9s", key="key"),
+    sw.MapBatches("map_batches", lambda frame: frame.assign(twice=frame["value"] * 2)),
 ]
 
 

@@ -54,7 +54,7 @@ def test_a_lookup_finds_keys_that_first_come_in_later_blocks() -> None:
 
 def test_edges_hold_larger_batches_unless_they_have_a_capacity_or_make_rows() -> None:
     rows, valid = sw.Replay("rows", pa.table({"n": [1]})), sw.Filter("valid", sw.col("n") > 0)
-    path = (rows >> sw.Filter("small", sw.col("n") < 9)).capacity(10) >> valid >> sw.Collect("out")
+    path = (rows >> sw.Filter("small", sw.col("n") < 9)).capacity(10) >> valid >> sw.ForEach("out", len)
     assert [edge.capacity for edge in sw.Graph("g", path).run_to_end().status().edges] == [10, 32_768, 8192]
 
 

@@ -144,6 +144,7 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "splits": None,
         "on_columns": False,
         "columns_note": None,
+        "columns_advice": None,
         "edited": "",
         "backlog_seconds": None,
         "backlog_growth": None,

@@ -259,6 +259,7 @@ OTHERS: list[Draw] = [
     lambda name, dice: sw.Debounce(name, 1.5, key=any_key(dice)),
     lambda name, dice: sw.Retry(name, failing_at_first(), attempts=2, delay=1.5),
     lambda name, dice: sw.Call(name, unchanged),
+    lambda name, dice: sw.MapBatches(name, lambda table: table, format="arrow"),
     lambda name, dice: sw.Throttle(name, 2, seconds=3, key=any_key(dice)),
     lambda name, dice: sw.Take(name, dice.randint(1, 12)),
     lambda name, dice: sw.SetTime(name, lambda row: picky(row)["v"], lag=dice.choice([0, 4])),

@@ -74,6 +74,7 @@ STEPS = [
     lambda: sw.Assign("n", w=sw.col("v") * sw.setting("factor", 2)),
     lambda: sw.Batches("n", items=5),
     lambda: sw.Call("n", echo),
+    lambda: sw.MapBatches("n", lambda frame: frame.assign(w=frame["v"] * 2)),
     lambda: sw.CombineLatest("n", "x", "y", key="k", in_order=True),
     lambda: sw.Debounce("n", 1),
     lambda: sw.Deduplicate("n", key="k", within=5),

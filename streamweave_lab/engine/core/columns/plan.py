@@ -186,7 +186,7 @@ class ColumnPlan:
                 self._notes[name] = " ".join(dict.fromkeys(sentences))
             elif before := [row_notes[each.name] for each in self._senders[name] if each.name in row_notes]:
                 note = row_notes.setdefault(name, before[0])
-                if isinstance(node, TakesColumns) and not isinstance(node, Sink):
+                if not isinstance(node, Sink) and isinstance(node, TakesColumns):
                     self._notes[name] = note
 
 
