@@ -3,7 +3,7 @@
 Read `on_batch` first. It chooses one of three loops: `_next_values` for a user's function, `_next_numbers` as a shorter
 form of that, and `_next_rows` for folds, which are aggregates such as `sw.mean("temp")`. The loops run for every item,
 so they repeat code where a call would cost time. Each calls `_logic`: the user's function with the configuration bound,
-or the step of the fold.
+or the step of the fold. Batches of columns take another way, through `keyed/on_columns/`.
 
 The values are in a dict by key, which the base class `ExpiringNode` wraps as `_key_table`. To "touch" a key is to note
 that it was used. There are two such notes:

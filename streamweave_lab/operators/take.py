@@ -36,6 +36,7 @@ from streamweave_lab.operators.keyed.on_columns.node import KeyedOnColumns
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.exact_time import plus
 from streamweave_lab.operators.values.restoring import own_dict
+from streamweave_lab.operators.windows.on_columns import few_rows
 from streamweave_lab.showing import instant
 
 if TYPE_CHECKING:
@@ -66,6 +67,7 @@ class Take(Step[T, T], TakesColumns):
         """Start counting."""
         self._left = self._n
         """How many more items to send."""
+        self._needed_rows = few_rows.NeededRows()
         self.wake_at(self.clock.now())  # `restore` comes after this method, so `woken` checks the count
 
     def woken(self, now: float) -> None:
@@ -83,7 +85,10 @@ class Take(Step[T, T], TakesColumns):
             self.stop_input()
 
     def _take_columns(self, columns: Any, times: Any) -> None:
-        self.on_batch("in", Batch(columns, times))  # it only slices them
+        if len(columns) < few_rows.FEWEST_ROWS:
+            self._needed_rows.give(self, columns, times)
+        else:
+            self.on_batch("in", Batch(columns, times))  # it only slices them
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""

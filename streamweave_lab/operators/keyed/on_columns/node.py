@@ -32,7 +32,7 @@ class KeyedOnColumns(ExpiringNode, TakesColumns):
         raise NotImplementedError
 
     def _take_columns(self, columns: Any, times: Any) -> None:
-        if self._takes_keyed and len(columns) >= few_rows.FEWEST_ROWS:
+        if self._takes_keyed and len(columns) >= 2 * few_rows.FEWEST_ROWS:  # later nodes pay a fixed cost too
             try:
                 return self._take_by_key(columns, times)
             except NeedsRows as reason:  # it lies in a type or in the state, so smaller parts would seldom help
