@@ -17,6 +17,7 @@ import streamweave_lab as sw
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.engine.core.columns import runners
 from streamweave_lab.errors import RunFailedError
+from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.windows.on_columns import few_rows
 from tests.columns.jobs import NUMBERS, random_aggregate, random_number, random_table
 from tests.columns.test_same_as_rows import on_rows, outcome, written
@@ -74,6 +75,19 @@ def test_deduplicate_sends_what_a_plain_loop_does(within: float) -> None:
 
     ours = results(readings(200), sw.Deduplicate("new", "sensor", within))
     assert sorted(ours, key=repr) == sorted(new_rows(), key=repr)
+
+
+def test_deduplicate_refuses_more_keys_than_it_may_hold() -> None:
+    with pytest.raises(RunFailedError, match="hold="):
+        results(readings(200), sw.Deduplicate("new", "sensor", math.inf, hold=20))
+
+
+@pytest.mark.parametrize("node", [sw.Deduplicate("n", "sensor", math.inf), sw.Reduce("n", sw.count(), key="sensor")])
+def test_each_changed_key_is_noted_for_the_next_checkpoint(node: Any, monkeypatch: Any) -> None:
+    touched: set[str] = set()
+    monkeypatch.setattr(KeyedTable, "still_touched", lambda _: touched)
+    results(readings(200), node)
+    assert touched == set(readings(200)["sensor"].to_pylist())
 
 
 def test_top_k_keeps_the_earlier_of_equal_rows() -> None:
@@ -149,7 +163,7 @@ def random_keyed_graph(seed: int) -> sw.Graph:
         sw.Reduce("running", running, **options),
         sw.Reduce("other", {"a": random_aggregate(dice), "rows": sw.count()}, **options),
         sw.TopK("best", 2, dice.choice((*NUMBERS, "when", "misspelt")), **options),
-        sw.Deduplicate("new", key, dice.choice((math.inf, 300)), hold=dice.choice((4, 999, 999))),
+        sw.Deduplicate("new", key, dice.choice((math.inf, 300)), expire_after=options["expire_after"]),
         sw.Window("window", others, size, key=options["key"]),
     ]
     ports = [getattr(node, port) for node in nodes for port in node.outputs]
@@ -160,13 +174,13 @@ def random_keyed_graph(seed: int) -> sw.Graph:
 def outcome_and_state(seed: int) -> dict[str, Any]:
     run = random_keyed_graph(seed).run_to_end()
     states = {name: written(run[name]._key_table.values) for name in ("running", "other", "best")}
-    ages = [list(each.ages.values) for name in states if (each := run[name]._key_expiry)]
-    return outcome(run) | states | {"ages": ages, "new": list(run["new"].snapshot()["last"].items())}
+    ages = [list(each.ages.values) for name in (*states, "new") if (each := run[name]._key_expiry)]
+    return outcome(run) | states | {"ages": ages, "new": list(run["new"]._last.items())}
 
 
 @pytest.mark.parametrize("seed", range(examples(10)))
 def test_results_state_and_late_and_refused_items_are_exactly_those_of_rows(seed: int, monkeypatch: Any) -> None:
-    monkeypatch.setattr(few_rows, "FEWEST_ROWS", (2, 30)[seed % 2])
+    monkeypatch.setattr(few_rows, "FEWEST_ROWS", (1, 15)[seed % 2])
     monkeypatch.setattr(runners, "LARGEST_OF_COLUMNS", 128)
     ours, theirs = outcome_and_state(seed), on_rows(lambda: outcome_and_state(seed))
     for name in theirs:
