@@ -42,6 +42,9 @@ from streamweave_lab.showing import instant
 if TYPE_CHECKING:
     from streamweave_lab.operators.keyed.on_columns.batch import KeyedBatch
 
+_FEW_TO_TAKE = 10_000
+"""Take reads up to so many items as rows. A source of columns would read far beyond them, and could fail there."""
+
 
 class Take(Step[T, T], TakesColumns):
     """Sends the first `n` items, with their event times, and drops the rest.
@@ -83,6 +86,9 @@ class Take(Step[T, T], TakesColumns):
             self.send("out", taken.items, taken.times)
         if not self._left:
             self.stop_input()
+
+    def _fields_needed(self) -> frozenset[str] | str:
+        return frozenset() if self._n > _FEW_TO_TAKE else "it takes too few items to gain from columns"
 
     def _take_columns(self, columns: Any, times: Any) -> None:
         if len(columns) < few_rows.FEWEST_ROWS:

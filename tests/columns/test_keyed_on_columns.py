@@ -97,7 +97,8 @@ def test_top_k_keeps_the_earlier_of_equal_rows() -> None:
 
 
 def test_take_sends_the_first_rows() -> None:
-    assert results(readings(3), sw.Take("first", 700)) == readings(3).to_pylist()[:700]
+    table = readings(3, 11_000)
+    assert results(table, sw.Take("first", 10_700)) == table[:10_700].to_pylist()
 
 
 def test_the_median_of_a_small_pane_is_that_of_pandas() -> None:
