@@ -165,6 +165,7 @@ class Turns(Protocol):
     batch_size: int | None  # None if batches adapt their size
     granularity: float | None  # windows that need watermarks end at multiples of so many seconds
     row_granularity: float | None  # the same for the `row_judging_windows`
+    spares_cuts: bool  # whether only late items need the watermarks of `granularity`
     sources_open: bool  # whether the sources have begun
     paused_at: float | None
     newest_snapshots: dict[str, NodeSnapshot]  # by node: where it restarts after a failure

@@ -31,7 +31,13 @@ from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of, with_times
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, In, O_co, Out
-from streamweave_lab.operators.combining.holding import HoldingNode, do_in_turns, waiting_limit, warn_of_no_effect
+from streamweave_lab.operators.combining.holding import (
+    PAUSE,
+    HoldingNode,
+    do_in_turns,
+    waiting_limit,
+    warn_of_no_effect,
+)
 from streamweave_lab.operators.combining.matching.answered import Answered
 from streamweave_lab.operators.combining.matching.flat_rows import fields_of_all, saved_fields
 from streamweave_lab.operators.combining.matching.keys import rekeyed
@@ -268,7 +274,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
 
     def _sending(self, reached: float) -> Iterator[None]:
         """Send the results of the items before `reached`, some at a time."""
-        items = self._items
+        items, rows, within = self._items, self._rows, self._within
         find_row = self._row_finder()
         lookup_times = self._answered.times
         stopper = stopper_of(self)
@@ -280,12 +286,14 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
                 if not items or items[0][0] >= reached:
                     break
                 time, number, key, item = heappop(items)
-                self._use_rows_until(time)
+                if rows and rows[0][0] <= time:
+                    self._use_rows_until(time)
                 timed_row = find_row(key)
                 lookup_times[key] = time
                 try:
-                    is_recent = timed_row is not None and timed_row[0] >= plus(time, -self._within)  # exact sum
-                    out.append(self._combined(item, timed_row if is_recent else None))
+                    if within < math.inf and timed_row and timed_row[0] < plus(time, -within):  # an exact sum
+                        timed_row = None
+                    out.append(self._combined(item, timed_row))
                     times.append(time)
                 except item_failure() as error:
                     if stopper.stops_for(item, error, time):
@@ -295,7 +303,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             self.holds -= waiting_before - len(items) - len(self._rows)
             self._answered.trim()  # limits its memory
             self.send("out", out, times)
-            yield
+            yield from PAUSE
         if stopper.has_stopped:  # the items that are left need the rows of their own time
             return
         waiting_before = len(self._rows)

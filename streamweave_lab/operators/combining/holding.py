@@ -29,6 +29,8 @@ from streamweave_lab.operators.windows.sizes import Tumbling
 
 WAITING = "items that wait for the frontier"
 """Names what there is too much of, in a HoldFullError."""
+PAUSE = (None,) * 64
+"""Work in turns yields from this after a large piece, because the engine looks at the clock only every few yields."""
 
 
 def do_in_turns(node: Node, work: Iterator[object]) -> None:
@@ -50,14 +52,16 @@ def do_in_turns(node: Node, work: Iterator[object]) -> None:
 class HoldingNode(Node):
     """A node that goes by event time, and advances only when its frontier passes a multiple of `every` seconds.
 
-    Every source sends a watermark at each of these multiples, whatever the size of its batches. So the size of batches
-    does not decide which items are late.
+    Every source sends a watermark at each of these multiples that matters, whatever the size of its batches. So the
+    size of batches does not decide which items are late.
     """
 
     _reached: float = -math.inf
     """The last multiple of `every` that the frontier has passed. Earlier items are late."""
     _hold: int = 1_000_000
     """The most items that the node may hold, as counted in `holds`."""
+    _can_leap = False
+    """Whether its results are the same if it passes many multiples at once, as long as the same items are late."""
 
     def _advance_every(self, every: Duration, hold: int) -> None:
         """Advance at the multiples of `every` seconds. Raises: GraphError if `every` or `hold` is out of range."""

@@ -1,7 +1,7 @@
 """Merge and Zip: several streams become one, sorted by event time or paired in order of arrival.
 
 Event time is the time written in an item, and a node's frontier is the event time before which it expects no more
-items. Merge keeps its items in a heap. Its base class `HoldingNode` tracks the frontier as `_reached`, sorts out late
+items. Merge keeps its rows in a heap. Its base class `SortingNode` tracks the frontier as `_reached`, sorts out late
 items in `_on_time`, and calls `_advance_to` when items can leave. Zip keeps a queue for each side, of which at most one
 has items. Both report the number of items that they keep in `holds`.
 """
@@ -11,7 +11,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from heapq import heappop, heappush
-from typing import Any, Generic, Literal, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, overload
 
 from typing_extensions import TypeVar
 
@@ -20,16 +20,20 @@ from streamweave_lab.errors import HoldFullError
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import Facts, State
 from streamweave_lab.graph.node import Node, Step
+from streamweave_lab.graph.on_columns import AllNeedRows
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, In, Out, Outlet, T
 from streamweave_lab.operators.combining.holding import (
     WAITING,
-    HoldingNode,
     check_at_least_one,
     do_in_turns,
     waiting_limit,
 )
 from streamweave_lab.operators.combining.matching.flat_rows import FlatRows, Row, saved_fields
+from streamweave_lab.operators.combining.sorting import SortingNode
 from streamweave_lab.operators.combining.timed_queue import TimedQueue
+
+if TYPE_CHECKING:
+    from streamweave_lab.operators.combining.waiting_columns import Run, WaitingColumns
 
 L = TypeVar("L", bound=Any, default=Any)
 R = TypeVar("R", bound=Any, default=Any)
@@ -40,7 +44,7 @@ _ITEMS_PER_TURN = 100
 """Items to send at a time, so that the loop can do other work in between."""
 
 
-class Merge(Step[T, T], HoldingNode):
+class Merge(Step[T, T], SortingNode):
     """Sorts by event time: sends the items of all edges that are drawn to it as one ordered stream.
 
         sw.Merge("sorted", every=5)
@@ -88,23 +92,37 @@ class Merge(Step[T, T], HoldingNode):
     def on_batch(self, port: str, batch: Batch) -> None:
         """Hold the items until the frontier has passed them."""
         waiting, number = self._waiting, self._number
-        full_at_number = number + self._hold - len(waiting)
+        full_at_number = number + self._hold - self.holds
         for item, time in self._on_time(batch):
             if number < full_at_number:
                 heappush(waiting, (time, number, item))
                 number += 1
             else:
                 self.reject(item, HoldFullError(self.name, self._hold, WAITING), time)
+        self.holds += number - self._number
         self._number = number
-        self.holds = len(waiting)
+
+    def _hold_columns(self, waiting: WaitingColumns, columns: Any, times: Any) -> None:
+        if times is None:
+            raise AllNeedRows("its items have no event time")
+        waiting.add(columns, times, self._number, ())
+        self._number += len(columns)
+
+    def _hold_as_rows(self, run: Run) -> None:
+        for entry in run.entries():
+            heappush(self._waiting, entry)
+
+    def _has_row_before(self, time: float) -> bool:
+        return bool(self._waiting) and self._waiting[0][0] < time
 
     def _advance_to(self, reached: float) -> None:
         """Send the items before the event time `reached`, if there are any."""
-        if self._waiting and self._waiting[0][0] < reached:
+        if self._has_row_before(reached) or self._waiting_runs():
             do_in_turns(self, self._sending(reached))
 
     def _sending(self, reached: float) -> Iterator[None]:
         """Send the items before the event time `reached`. Yield in between, so that other nodes get a turn."""
+        yield from self._releasing_columns(reached)
         waiting = self._waiting
         while waiting and waiting[0][0] < reached:
             out: list[T] = []
@@ -113,7 +131,7 @@ class Merge(Step[T, T], HoldingNode):
                 time, _, item = heappop(waiting)
                 out.append(item)
                 times.append(time)
-            self.holds = len(waiting)
+            self.holds -= len(out)
             self.send("out", out, times)
             yield
 
@@ -123,7 +141,11 @@ class Merge(Step[T, T], HoldingNode):
 
     def snapshot(self) -> Any:
         """Return the items that are held, and how far the frontier has advanced."""
-        return {"reached": self._reached, "number": self._number, "waiting": self._waiting[:]}
+        waiting = self._waiting[:]
+        for run in self._waiting_runs():
+            for entry in run.entries():
+                heappush(waiting, entry)
+        return {"reached": self._reached, "number": self._number, "waiting": waiting}
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""

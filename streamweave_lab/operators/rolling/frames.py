@@ -183,9 +183,9 @@ class FrameFunctions:
         self.turn_over = compiled("frame, most", _TURN_OVER.format_map(blanks).splitlines(), names)
         """Moves at `most` so many rows from `newer` to `older`, if that is empty or this has begun."""
 
-    def size(self, frame: Frame) -> int:
+    def size(self, frame: Frame, *, newer_only: bool = False) -> int:
         """Return how many rows a frame has."""
-        return (len(frame.older) + len(frame.newer)) // self._width
+        return (len(frame.newer) + (0 if newer_only else len(frame.older))) // self._width
 
 
 class _Sources(NamedTuple):

@@ -9,6 +9,7 @@ A row goes through three stages:
    time, were added too. Then it leaves.
 
 In each stage it is an `Entry`. A row without event time has the time minus infinity, so it never waits.
+Batches of columns go through the same stages in `reading.py`, `SortingNode` and `on_columns.py`.
 """
 
 from __future__ import annotations
@@ -18,23 +19,25 @@ from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from heapq import heappop, heappush
-from itertools import count, repeat
+from itertools import chain, count, repeat
 from math import floor, inf
 from operator import itemgetter
-from typing import Any, SupportsIndex
+from typing import TYPE_CHECKING, Any, SupportsIndex
 
 from streamweave_lab.durations import Duration, seconds_above_zero, seconds_if_duration
 from streamweave_lab.errors import GraphError, HoldFullError
 from streamweave_lab.graph.batch import Batch, plain_times, watermarks_of
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.no_values import AGGREGATE_MAKERS
-from streamweave_lab.graph.fields.picking import Names, live_picker, picker
+from streamweave_lab.graph.fields.picking import Names, expression_of, live_picker, picker
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.node import Step
+from streamweave_lab.graph.on_columns import AllNeedRows
 from streamweave_lab.graph.port import Out
-from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns, waiting_limit
+from streamweave_lab.operators.combining.holding import WAITING, do_in_turns, waiting_limit
+from streamweave_lab.operators.combining.sorting import SortingNode
 from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.so_far import so_far
 from streamweave_lab.operators.function_base import check_key
@@ -52,6 +55,9 @@ from streamweave_lab.operators.windows.folds.several import checked_aggregates
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold
 from streamweave_lab.showing import show
 
+if TYPE_CHECKING:
+    from streamweave_lab.operators.combining.waiting_columns import Run, WaitingColumns
+
 Entry = tuple[float, int, Any, Row, Values]
 """The event time, arrival number, key, fields and values of a row."""
 
@@ -61,6 +67,7 @@ _ROWS_AT_ONCE = 256
 """How many rows are handled between two pauses."""
 _FEW_KEYS = 1000
 """So many frames are kept without a look at their age."""
+_ON_COLUMNS = ("count", "count_distinct", "first", "last", "max", "mean", "min", "previous", "quantiles", "std", "sum")
 
 
 def previous(f: Callable[[Any], Any] | Names, n: int = 1) -> Fold[Any, Any]:
@@ -88,7 +95,7 @@ def previous(f: Callable[[Any], Any] | Names, n: int = 1) -> Fold[Any, Any]:
 AGGREGATE_MAKERS.add(previous)
 
 
-class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSettings):
+class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSettings):
     """Sends every item as a new dict, with more columns: aggregates of the recent rows of its key, itself included.
 
         sw.Rolling("recent", {"mean": sw.mean("temp"), "before": sw.previous("temp")}, over=20, key="sensor")
@@ -236,16 +243,19 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         self._arrived += len(entries)
         self.holds += len(entries)
         self._note_keys_in_use(entries)
+        self._line_up(entries, are_sorted=times is None or times == sorted(times))
+
+    def _line_up(self, entries: list[Entry], *, are_sorted: bool) -> None:
         in_line = self._in_line
-        latest = in_line[-1][0] if in_line else -inf
-        if times and times[0] >= latest and times == sorted(times):
+        last = in_line[-1] if in_line else ()
+        if are_sorted and entries and entries[0] > last:
             in_line.extend(entries)
             return
         for entry in entries:
-            if entry[0] < latest:
+            if entry < last:
                 heappush(self._overtaken, entry)
             else:
-                latest = entry[0]
+                last = entry
                 in_line.append(entry)
 
     def _read_at_once(self, items: list[Any], times: list[float] | None, room: float) -> list[Entry]:
@@ -280,6 +290,8 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
 
     def _rolling(self, until: float) -> Iterator[None]:
         """Send the rows before the event time `until`. Yield often, so that other nodes get a turn."""
+        if self._waiting_columns and not stopper_of(self).is_inside:
+            yield from self._releasing_columns(until)
         has_more = True
         while has_more and not stopper_of(self).is_inside:
             done: list[Entry] = []
@@ -377,10 +389,10 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
             yield
         self._most_frames = 2 * len(self._frames) + _FEW_KEYS
 
-    def _note_keys_in_use(self, entries: Iterable[Entry]) -> None:
+    def _note_keys_in_use(self, entries: Iterable[tuple[Any, ...]]) -> None:
         if self._key_expiry:
             now = self._key_expiry.begin_touching()
-            for time, _, key, _, _ in entries:
+            for time, key in map(itemgetter(0, 2), entries):
                 self._key_expiry.touch(key, now)
                 self._newest_by_key[key] = max(time, self._newest_by_key.get(key, time))
 
@@ -392,6 +404,49 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
             return False
         self._newest_by_key.pop(key, None)
         return super()._drop_idle_key(key)
+
+    # --- Columns ---
+
+    def _fields_needed(self) -> frozenset[str] | str:
+        for fold in self._folds.values():
+            if fold.name not in _ON_COLUMNS:
+                return f"sw.{fold.name or 'Fold'} takes only rows in a Rolling"
+            if (expression := expression_of(fold.of)) is not None and expression.symbol == "tuple":
+                return f"sw.{fold.name} has a list instead of one name"
+        return super()._fields_needed()
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        if times is None and self._is_by_time:
+            raise AllNeedRows("its items have no event time")
+        self._row_maker.learn(columns)
+        super()._take_columns(columns, times)
+        if times is None:
+            self._advance_to(_BEFORE_ALL_TIMES)
+
+    def _hold_columns(self, waiting: WaitingColumns, columns: Any, times: Any) -> None:
+        from streamweave_lab.operators.rolling.reading import read_columns  # it imports NumPy
+
+        keys, *values = read_columns(self._key, self._folds.values(), columns)
+        waiting.add(columns, times, self._arrived + 1, (keys, *values))
+        self._arrived += len(columns)
+        if self._key_expiry:
+            self._note_keys_in_use(zip(times.seconds.tolist() if times else repeat(-inf), count(), keys, strict=False))
+
+    def _hold_as_rows(self, run: Run) -> None:
+        self._line_up(self._entries_of(run), are_sorted=True)
+
+    def _entries_of(self, run: Run) -> list[Entry]:
+        from streamweave_lab.operators.rolling.on_columns import entries_of  # it imports NumPy
+
+        return entries_of(self, run)
+
+    def _has_row_before(self, time: float) -> bool:
+        return bool(self._added) or self._next_time() < time
+
+    def _sending_run(self, run: Run) -> Iterator[None]:
+        from streamweave_lab.operators.rolling.on_columns import RollingRun  # it imports NumPy
+
+        return RollingRun(self, run).sending()
 
     # --- Checkpoints, shards and views of the state ---
 
@@ -418,7 +473,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, HoldingNode, TakesSetting
         """Return the recent rows of each key, and the rows that wait."""
         return {
             "frames": self._table_with_ages(),
-            "waiting": [*self._in_line, *self._overtaken],
+            "waiting": [*self._in_line, *self._overtaken, *chain(*map(self._entries_of, self._waiting_runs()))],
             "added": list(self._added),
             "arrived": self._arrived,
             "reached": self._reached,

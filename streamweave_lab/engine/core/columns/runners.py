@@ -28,6 +28,7 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.stopping import stopper_of
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows, as_rows, split_for_retry
+from streamweave_lab.operators.combining.sorting import SortingNode
 
 _LONGER_TURNS = 1.5
 """A turn on columns may take so many times as long as one on rows, because its fixed cost is high."""
@@ -45,6 +46,8 @@ def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> Non
         _enlarge_outputs(runner)
         if runner.core.batch_size and may_enlarge_fixed:
             runner.take_at_most(LARGEST_OF_COLUMNS)
+        if isinstance(runner.node, SortingNode) and all(type(each) is ColumnsChannel for each in runner.outs["out"]):
+            runner.node._columns_at_once = LARGEST_OF_COLUMNS
         if isinstance(runner, StampingRunner):
             runner.stamp_with(ColumnWatermarker(runner.source, runner.core, runner.reject))
         if isinstance(runner, SourceRunner):

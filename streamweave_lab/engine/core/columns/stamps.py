@@ -4,7 +4,7 @@ A watermark is the newest event time so far, minus the source's lag. It promises
 class does with arrays what its base class does with lists, so that the same items are late:
 
 - It cuts a batch wherever the watermark passes a possible end of a window (a multiple of `_grid`), and sends a
-  watermark there.
+  watermark there. With `_spares_cuts`, only late rows need that.
 - Some windows (those of `_row_grid`) need no cuts. For them, the times carry the watermark before each row, and
   `rows_behind` tells the caller so.
 
@@ -30,6 +30,8 @@ from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.on_columns import NeedsRows, OnColumns, split_for_retry
 from streamweave_lab.graph.source import ahead_of
+from streamweave_lab.graph.walks import edges_with_times_of
+from streamweave_lab.operators.combining.sorting import FEWEST_ROWS, SortingNode
 from streamweave_lab.operators.values.exact_time import Grid
 
 _STRETCH = 256
@@ -40,8 +42,18 @@ class ColumnWatermarker(Watermarker):
     """Stamps columns as well as lists. `refuse` gets each item whose time is invalid."""
 
     def __init__(self, source: Any, core: Turns, refuse: Refuse) -> None:
-        super().__init__(source.time, source.lag, core.granularity, core.row_granularity, refuse, ahead_of(source))
+        super().__init__(
+            source.time,
+            source.lag,
+            core.granularity,
+            core.row_granularity,
+            refuse,
+            ahead_of(source),
+            spares_cuts=core.spares_cuts,
+        )
         self._source: OnColumns = source
+        later = edges_with_times_of(core.graph.edges, source.name)
+        self._is_before_sorting = any(isinstance(edge.target.node, SortingNode) for edge in later)
 
     def stamp(self, items: Any, times: Any = None) -> Iterator[Batch | Watermark]:
         """Yield the batches and watermarks to send for `items`. The rows around an invalid time become a list."""
@@ -84,7 +96,10 @@ class ColumnWatermarker(Watermarker):
         if (grid := self._grid) is not None and batch_newest > -inf and batch_newest - self._lag >= self._next_cut:
             self._next_cut = self._next_multiple(grid, batch_newest)
             newest = self._newest_up_to(seconds)
-            return self._cut_batch(items, times, Times(newest), list(self._cuts_of_columns(grid, newest)), batch_newest)
+            cuts = list(self._needed_cuts(grid, seconds, newest))
+            if self._is_before_sorting and len(cuts) * FEWEST_ROWS > len(items):
+                items, times = items.tolist(), times.tolist()  # far quicker than for each tiny part
+            return self._cut_batch(items, times, Times(newest), cuts, batch_newest)
         return self._cut_batch(items, times, capped_times=(), cuts=[], batch_newest=batch_newest)
 
     def _watermarks_before(self, seconds: Array) -> Array:
@@ -102,6 +117,17 @@ class ColumnWatermarker(Watermarker):
         starts = np.arange(0, len(seconds), _STRETCH)
         newest = np.maximum(np.maximum.accumulate(np.maximum.reduceat(seconds, starts)), self.newest)
         return bool((np.minimum.reduceat(seconds, starts) < newest - self._lag).any())
+
+    def _needed_cuts(self, grid: Grid, seconds: Array, newest: Array) -> Iterator[int]:
+        """Yield after how many rows a watermark must come. `newest` is from `_newest_up_to`."""
+        if not self._spares_cuts:
+            return self._cuts_of_columns(grid, newest)
+        (behind,) = (seconds < newest - self._lag).nonzero()
+        if len(behind) > grid.passed(newest.item(-1)) - grid.passed(newest.item(0)):  # few cuts could be spared
+            return self._cuts_of_columns(grid, newest)
+        newest_before = newest[behind]
+        arrays = seconds[behind], newest_before, newest.searchsorted(newest_before) + 1
+        return self._cuts_before_late(grid, zip(*(each.tolist() for each in arrays), strict=True))
 
     def _cuts_of_columns(self, grid: Grid, newest: Array) -> Iterator[int]:
         """Yield after how many rows the watermark passes a multiple of `grid`. `newest` is from `_newest_up_to`."""

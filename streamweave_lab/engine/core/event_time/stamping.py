@@ -58,7 +58,13 @@ class StampingRunner(NodeRunner):
         for name, value in written_options(node).items():  # converts short forms such as lag = "5min"
             setattr(node, name, value)
         self.watermarker = Watermarker(
-            node.time, node.lag, core.granularity, core.row_granularity, self.reject, ahead_of(node)
+            node.time,
+            node.lag,
+            core.granularity,
+            core.row_granularity,
+            self.reject,
+            ahead_of(node),
+            spares_cuts=core.spares_cuts,
         )
         self.silence: Silence | None = None
         self.quiet_since = core.clock.now()

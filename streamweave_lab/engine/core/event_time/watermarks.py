@@ -7,7 +7,7 @@ That must not depend on the size of batches. So a batch is cut wherever the wate
 and a watermark is sent there. But with few items in each window, that makes tiny batches. A tumbling window needs no
 cuts if the nodes before it keep event times unchanged. It "judges rows" instead: each item that was behind the
 watermark at the source carries that watermark with it, in a time of the class `BehindTime`. For timers, every item
-does: see `item_watermarks.py`.
+does: see `item_watermarks.py`. Merges and joins need only the cuts before late items: see `spared_cuts.py`.
 
 The lag may change between two batches. The Watermarker then works as if it had always had the new one. So after a raise
 its watermarks are for a while earlier than one that was sent. The source's runner sends that one again instead, and
@@ -136,7 +136,11 @@ class Watermarker:
         row_granularity: float | None = None,
         refuse: Refuse | None = None,
         ahead: float | None = None,
+        *,
+        spares_cuts: bool = False,
     ) -> None:
+        self._spares_cuts = spares_cuts
+        """Whether a multiple of `granularity` needs a cut only if an earlier item follows it."""
         self._ahead = ahead
         self._refuse = refuse
         self.stopper = Stopper()
@@ -207,7 +211,11 @@ class Watermarker:
                 self._mark_behind(times, batch_newest)
         if (grid := self._grid) is not None and batch_newest > -inf and batch_newest - self._lag >= self._next_cut:
             self._next_cut = self._next_multiple(grid, batch_newest)
-            cuts = sorted({*cuts, *self._cuts(grid, capped_times, batch_newest)})
+            if self._spares_cuts:
+                cuts += self._cuts_before_late(grid, self._items_behind(capped_times))
+            else:
+                cuts += self._cuts(grid, capped_times, batch_newest)
+            cuts = sorted(set(cuts))
         return self._cut_batch(items, times, capped_times, cuts, batch_newest)
 
     def _cut_batch(
@@ -280,6 +288,25 @@ class Watermarker:
                     return
                 passed = reached
                 threshold = self._just_before(grid, reached + 1)
+
+    def _items_behind(self, times: list[float]) -> Iterator[tuple[float, float, int]]:
+        """For each item behind the watermark, yield its time, the newest time, and how many items go up to that."""
+        lag, newest, cut = self._lag, self.newest, 0
+        for count, time in enumerate(times, 1):
+            if time > newest:
+                newest = time
+                cut = count
+            elif time < newest - lag:
+                yield time, newest, cut
+
+    def _cuts_before_late(self, grid: Grid, behind: Iterable[tuple[float, float, int]]) -> Iterator[int]:
+        """Yield the cuts that give each late item its watermark. `behind` is as from `_items_behind`."""
+        passed = self._multiples_passed(grid, self.newest)
+        for time, newest, cut in behind:
+            reached = grid.passed(newest - self._lag)
+            if reached > passed and time < grid.at(reached):
+                passed = reached
+                yield cut
 
     def _next_multiple(self, grid: Grid, batch_newest: float) -> float:
         """Return the first multiple that the watermark has not reached after this batch."""

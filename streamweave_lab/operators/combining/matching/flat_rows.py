@@ -10,6 +10,7 @@ each input under "fields".
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from itertools import repeat, starmap
 from typing import Any
 
 from streamweave_lab.errors import user_failure
@@ -45,12 +46,20 @@ class FlatRows:
         """For each input: the column of each field. It is replaced by a new dict whenever a field is added."""
         self._empty_row: Row = {}
         """Every column, with the value None."""
+        self._renamed: list[tuple[int, str, dict[Any, Any]]] = []
+        """For each input: its index, its port, and those of its `_columns` that differ from their fields.
+
+        The last input comes first, so that a shared key gets the value of the first.
+        """
+        self._add_fields({})
         self._columns_last_sent: dict[str, dict[Any, Any]] | None = None
         """The `_columns` with which the last row was made; None before the first row."""
         self._has_warned = False
 
     def with_fields(self, port: str, batch: Batch) -> Batch:
         """Learn from a batch that has arrived. Reject the items without fields, and return the others."""
+        if set(map(type, batch.items)) == {dict} and self._columns[port].keys() >= set().union(*batch.items):
+            return batch
         usable = []
         times = batch.times
         for index, item in enumerate(each_item(self._node, batch.items, times)):
@@ -76,24 +85,27 @@ class FlatRows:
 
     def rows(self, matches: Iterable[Sequence[Any]]) -> list[Row]:
         """Return a row for each match, which has an item of each input."""
-        return [self.row(*match) for match in matches]
+        return list(starmap(self.row, matches))
 
     def row(self, *items: Any) -> Row:
         """Return the row for an item of each input. None stands for an input without an item."""
         if self._columns_last_sent is not self._columns:  # fields were added since the last row
             self._warn_of_renamed()
         row: dict[Any, Any] = self._empty_row.copy()
-        # Backwards, so that a shared key has the value of the first input.
-        for (port, columns), item in zip(reversed(self._columns.items()), reversed(items), strict=True):
-            if item is not None:
-                fields = item if type(item) is dict else self._fields_of(port, item)
+        for index, port, renamed in self._renamed:
+            if (item := items[index]) is None:
+                continue
+            fields = item if type(item) is dict else self._fields_of(port, item)
+            if renamed:
                 for name, value in fields.items():
-                    row[columns.get(name, name)] = value
+                    row[renamed.get(name, name)] = value
+            else:
+                row.update(fields)
         return row
 
     def alone(self, port: str, items: Iterable[Any]) -> list[Row]:
         """Return rows for items without a match. The columns of the other inputs have missing values."""
-        return self.rows([item if each == port else None for each in self._columns] for item in items)
+        return list(map(self.row, *(items if each == port else repeat(None) for each in self._columns)))
 
     def snapshot(self) -> dict[str, list[Any]]:
         """Return the fields of each input."""
@@ -124,7 +136,8 @@ class FlatRows:
         all_field_names = {name for names in fields.values() for name in names}
         self._columns = {}
         self._empty_row = {}
-        for port, names in fields.items():
+        self._renamed = []
+        for index, (port, names) in enumerate(fields.items()):
             columns = self._columns[port] = {}
             for name in names:
                 column = name
@@ -134,6 +147,7 @@ class FlatRows:
                         column = f"{column}{self._suffixes[port]}"
                 columns[name] = column
                 self._empty_row[column] = None
+            self._renamed.insert(0, (index, port, {name: new for name, new in columns.items() if new != name}))
 
     def _warn_of_renamed(self) -> None:
         """Warn if a field was sent under a name that has turned out to belong to an earlier input."""

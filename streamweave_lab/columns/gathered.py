@@ -1,0 +1,56 @@
+"""The rows of several batches as one batch. Nothing is read or copied until it is asked for."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from functools import partial
+from itertools import pairwise
+from typing import Any
+
+import numpy as np
+
+from streamweave_lab.columns.batch import Block, Cells, Columns
+from streamweave_lab.columns.copied import copy_of
+from streamweave_lab.columns.derived import DerivedBlock, Field
+from streamweave_lab.columns.vector import Array, Vector
+
+
+class GatheredBlock(Block):
+    """The rows of `parts`, one after the other. All are dicts with the same fields, but may have different sources."""
+
+    def __init__(self, parts: Sequence[Columns]) -> None:
+        super().__init__(
+            sum(map(len, parts)), partial(_column, parts, {}), names=parts[0].names, cells=partial(_cells, parts)
+        )
+        self.settled = parts[0].block.settled
+        self._parts = parts
+
+    def _make_vector(self, name: str) -> Vector:
+        vectors = [part.vector(name) for part in self._parts]
+        if len({(each.kind, id(each.labels), each.is_cut, each.zone) for each in vectors}) > 1:
+            return super()._make_vector(name)
+        missing = np.concatenate(list(map(_missing, vectors)))
+        values = np.concatenate([each.values for each in vectors])
+        return vectors[0]._replace(values=values, missing=missing if missing.any() else None)
+
+
+def _missing(vector: Vector) -> Array:
+    return np.zeros(len(vector.values), bool) if vector.missing is None else vector.missing
+
+
+def _column(parts: Sequence[Columns], made: dict[str, Any], name: str) -> Any:
+    """Return a field of all parts as one Arrow array. Raises: NeedsRows if their types differ."""
+    if name not in made:
+        alone = [Columns(DerivedBlock(len(part), {name: Field(part, name)})) for part in parts]
+        made[name] = copy_of(*alone).array(name)
+    return made[name]
+
+
+def _cells(parts: Sequence[Columns], names: Collection[str], indexes: Sequence[int]) -> Cells:
+    ascending = np.asarray(indexes)
+    starts = np.cumsum([0, *map(len, parts)])
+    cells: Cells = {name: [] for name in names}
+    for part, start, (first, end) in zip(parts, starts, pairwise(ascending.searchsorted(starts)), strict=False):
+        for name, values in part.at(ascending[first:end] - start).cells(names).items():
+            cells[name] += values
+    return cells

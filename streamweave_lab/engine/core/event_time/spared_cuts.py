@@ -1,0 +1,54 @@
+"""Decide whether sources may leave out the cuts that make no item late.
+
+A source cuts its batch wherever the watermark passes a step of some node, so rows that are seconds apart travel alone.
+But a Merge, a join or a tumbling window gives the same results if it takes many steps at once. It needs the exact
+watermark only before an item that is behind it. In a graph of such nodes, sources cut only there.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection
+
+from streamweave_lab.engine.core.event_time.item_watermarks import needs_each_watermark
+from streamweave_lab.graph.facts import HOOKS_WITHOUT_ITEMS, overridden_hooks
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.source import TimeOrigin
+from streamweave_lab.graph.walks import edges_from_origins
+from streamweave_lab.operators.combining.holding import HoldingNode
+
+
+def may_spare_cuts(graph: Graph, needing: Collection[str]) -> bool:
+    """Return whether only late items need cuts. `needing` are the nodes for which the sources cut."""
+    if not needing or graph._whole is not None or any(map(needs_each_watermark, graph)):
+        return False
+    senders = [graph[edge.source.node.name] for edge in edges_from_origins(graph, *needing)]
+    # Any other node could make an item late that was on time at its source.
+    holders = [node for node in senders if not node.keeps_times and not isinstance(node, TimeOrigin)]
+    return all(map(_can_leap, (*holders, *(graph[name] for name in needing)))) and not _do_branches_meet(graph)
+
+
+def _can_leap(node: Node) -> bool:
+    """Return whether a node may take many steps at once."""
+    if not overridden_hooks(node) <= HOOKS_WITHOUT_ITEMS:
+        return False
+    if isinstance(node, HoldingNode):  # whole batches then wait for one watermark, which a small hold cannot take
+        return node._can_leap and node._hold >= HoldingNode._hold
+    return node.judges_rows
+
+
+def _do_branches_meet(graph: Graph) -> bool:
+    """Return whether branches of one stream meet at a node that goes by arrival. Cuts keep them nearly in order."""
+    places = {node.name: place for place, node in enumerate(graph)}
+    sources: dict[str, set[str]] = defaultdict(set)
+    for edge in sorted(graph.edges, key=lambda edge: places[edge.source.node.name]):
+        if edge.source.name in ("late", "error"):
+            continue
+        sender, receiver = edge.source.node, edge.target.node
+        arriving = sources[sender.name] or {sender.name}
+        goes_by_time = isinstance(receiver, HoldingNode) and receiver.window_granularity
+        if arriving & sources[receiver.name] and not goes_by_time:
+            return True
+        sources[receiver.name] |= arriving
+    return False

@@ -1,0 +1,153 @@
+"""WaitingColumns: batches of columns that wait for the frontier, and leave in the order of event time.
+
+Each batch becomes a `Run`, in which only the indexes of its rows are sorted. So fields that no later node needs are
+never read. A run keeps the block of its source alive; if there are many short runs, they are copied into one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from math import inf, nextafter
+from typing import Any
+
+import numpy as np
+
+from streamweave_lab.columns.batch import Columns
+from streamweave_lab.columns.copied import copy_of
+from streamweave_lab.columns.gathered import GatheredBlock
+from streamweave_lab.columns.times import Times
+from streamweave_lab.columns.vector import Array, taken
+from streamweave_lab.graph.on_columns import AllNeedRows
+
+_LONG = 2048
+"""A run of so many rows is not worth copying."""
+_MOST_SHORT_RUNS = 8
+_MOST_PARTS = 16
+"""To gather rows from more runs than this is slower than to sort them one by one."""
+_PIECE = 16_384
+"""About so many rows of each run leave together."""
+_FEWEST_MADE = 64
+_MOST_MADE = 256
+"""How many Python rows are made at once. That has a high fixed cost."""
+
+
+class Run:
+    """Rows, and `arrays` with a value for each: its event time, its arrival number, and what its node has read."""
+
+    __slots__ = ("arrays", "columns", "seconds")
+
+    def __init__(self, columns: Columns, arrays: Sequence[Array]) -> None:
+        self.columns = columns
+        self.arrays = arrays
+        self.seconds = arrays[0]
+
+    def __len__(self) -> int:
+        return len(self.seconds)
+
+    def at(self, rows: slice | Array) -> Run:
+        """Return some of the rows."""
+        return Run(self.columns.at(rows), [taken(each, rows) for each in self.arrays])
+
+    def times(self) -> Times | None:
+        """Return the event times. Minus infinity stands for none."""
+        return Times(self.seconds) if self.seconds[0] > -inf else None
+
+    def entries(self) -> Iterator[tuple[Any, ...]]:
+        """Yield the values of `arrays` for each row, followed by the row."""
+        return zip(*(each.tolist() for each in self.arrays), self.columns, strict=True)
+
+
+class WaitingColumns:
+    """The runs of one node. Each is sorted by event time and arrival, and none is empty."""
+
+    def __init__(self) -> None:
+        self.runs: list[Run] = []
+
+    def add(self, columns: Columns, times: Times | None, number: int, read: Sequence[Array]) -> None:
+        """Keep a batch whose first row has this arrival number. Raises: NeedsRows, and has then changed nothing."""
+        seconds = np.full(len(columns), -inf) if times is None else times.seconds
+        new = Run(columns, [seconds, np.arange(number, number + len(columns)), *read])
+        if not columns.block.has_dicts:
+            raise AllNeedRows("its items are objects of a class")
+        if len({_form_of(run) for run in (new, *self.runs[:1])}) > 1:
+            raise AllNeedRows("its batches have different columns, or different kinds of event times")
+        joined = [run for run in self.runs if run.columns.block is columns.block and len(run) < _PIECE][-1:]
+        join = _gathered
+        if not joined and len(short := [run for run in self.runs if len(run) < _LONG]) >= _MOST_SHORT_RUNS:
+            joined = short
+            join = copy_of
+        self.runs = [*(run for run in self.runs if run not in joined), _sorted([*joined, new], join)]
+
+    def take(self, until: float) -> Run | None:
+        """Remove and return the earliest rows before `until`, with all others of their times.
+
+        Return None if there are none, or if they are scattered over too many runs.
+        """
+        due = [run for run in self.runs if run.seconds[0] < until]
+        if not due:
+            return None
+        ends = (run.seconds[:_PIECE].item(-1) for run in due if len(run) >= _LONG)
+        until = min(until, nextafter(min(ends, default=inf), inf))
+        due = [run for run in due if run.seconds[0] < until]
+        if len(due) > _MOST_PARTS:
+            return None
+        parts = [self._cut(run, int(run.seconds.searchsorted(until))) for run in due]
+        return parts[0] if len(parts) == 1 else _sorted(parts, _gathered)
+
+    def take_any(self, until: float) -> Run | None:
+        """Remove and return a few rows that are to become Python rows; None if no row is before `until`."""
+        for run in self.runs:
+            if run.seconds[0] < until:
+                return self._cut(run, max(_FEWEST_MADE, int(run.seconds[:_MOST_MADE].searchsorted(until))))
+        return None
+
+    def _cut(self, run: Run, count: int) -> Run:
+        """Remove and return the first rows of a run."""
+        if count >= len(run):
+            self.runs.remove(run)
+            return run
+        self.runs[self.runs.index(run)] = run.at(slice(count, None))
+        return run.at(slice(count))
+
+
+def late_rows(times: Times, reached: float, floor: Callable[[float], float] | None) -> Array:
+    """Return which rows are late. With `floor`, which rounds a watermark down, those that the times carry count too."""
+    is_late: Array = times.seconds < reached
+    if floor is not None and times.watermarks is not None:
+        behind = np.flatnonzero(times.seconds < times.watermarks)
+        watermarks, codes = np.unique(times.watermarks[behind], return_inverse=True)
+        is_late[behind] |= times.seconds[behind] < np.fromiter(map(floor, watermarks.tolist()), float)[codes]
+    return is_late
+
+
+def _form_of(run: Run) -> tuple[object, ...]:
+    """Return what must be equal in runs that are joined. Raises: NeedsRows."""
+    return run.columns.names, tuple(run.columns.block.settled), run.seconds.dtype
+
+
+def _sorted(runs: Sequence[Run], join: Callable[..., Columns]) -> Run:
+    """Return one sorted run with the rows of all."""
+    arrays = list(map(_concatenated, zip(*(run.arrays for run in runs), strict=True)))
+    whole = Run(join(*(run.columns for run in runs)), arrays)
+    if np.count_nonzero(whole.seconds[1:] < whole.seconds[:-1]):
+        whole = whole.at(whole.seconds.argsort(kind="stable"))
+    seconds, numbers, *_ = whole.arrays
+    if np.count_nonzero((seconds[1:] == seconds[:-1]) & (numbers[1:] < numbers[:-1])):
+        return whole.at(np.lexsort((numbers, seconds)))
+    return whole
+
+
+def _concatenated(arrays: Sequence[Array]) -> Array:
+    """Join arrays without turning ints into floats."""
+    return np.concatenate(arrays, dtype=None if len({each.dtype for each in arrays}) == 1 else object)
+
+
+def _gathered(*parts: Columns) -> Columns:
+    block = parts[0].block
+    if len(parts) == 1:
+        return parts[0]
+    if any(part.block is not block for part in parts):
+        return Columns(GatheredBlock(parts))
+    places = [part.places for part in parts]
+    indexes = [np.arange(each.start, each.stop) if isinstance(each, slice) else each for each in places]
+    return Columns(block, np.concatenate(indexes))
