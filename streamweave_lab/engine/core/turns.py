@@ -29,7 +29,7 @@ from streamweave_lab.engine.core.columns.plan import Audience, ColumnPlan
 from streamweave_lab.engine.core.data_warnings import DataWarnings
 from streamweave_lab.engine.core.event_time import downtime
 from streamweave_lab.engine.core.event_time.item_watermarks import ItemWatermarks
-from streamweave_lab.engine.core.event_time.spared_cuts import may_spare_cuts
+from streamweave_lab.engine.core.event_time.spared_cuts import may_spare_cuts, sorting_by_row
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.event_time.watermarks import Frontier, has_own_source, judge_by_row
 from streamweave_lab.engine.core.failures.clean_ups import CleanUps
@@ -135,9 +135,12 @@ class Core(BarrierTracker):
         ways = ItemWatermarks(graph._whole or graph)
         self.item_watermarks: ItemWatermarks = ways
         needs = {node.name: ways.granularity_of(node) for node in nodes if node.name not in by_row}
+        self.spares_cuts = may_spare_cuts(graph, [name for name, each in needs.items() if each])
+        if self.spares_cuts:
+            by_row |= sorting_by_row(graph)
+            needs = {name: each for name, each in needs.items() if name not in by_row}
         self.granularity = granularity(*(each for name, each in needs.items() if each and has_own_source(graph, name)))
         """Seconds. All windows that need the sources' watermarks end at multiples of this; None if there are none."""
-        self.spares_cuts = may_spare_cuts(graph, [name for name, each in needs.items() if each])
         self.row_granularity = granularity(*(node.window_granularity or 0.0 for node in nodes if node.name in by_row))
         """The same for the windows in `row_judging_windows`."""
         self.grid = grid_of(of_all) if (of_all := granularity(*needs.values())) else None

@@ -2,8 +2,8 @@
 
 Event time is the time written in an item, and a node's frontier is the event time before which it expects no more
 items. Merge keeps its rows in a heap. Its base class `SortingNode` tracks the frontier as `_reached`, sorts out late
-items in `_on_time`, and calls `_advance_to` when items can leave. Zip keeps a queue for each side, of which at most one
-has items. Both report the number of items that they keep in `holds`.
+items in `_rows_on_time`, and calls `_advance_to` when items can leave. Zip keeps a queue for each side, of which at
+most one has items. Both report the number of items that they keep in `holds`.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import HoldFullError
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import Facts, State
+from streamweave_lab.graph.items.stopping import with_times
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.on_columns import AllNeedRows
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, In, Out, Outlet, T
@@ -93,9 +94,9 @@ class Merge(Step[T, T], SortingNode):
         """Hold the items until the frontier has passed them."""
         waiting, number = self._waiting, self._number
         full_at_number = number + self._hold - self.holds
-        for item, time in self._on_time(batch):
+        for item, time in with_times(self, *self._rows_on_time(batch)):
             if number < full_at_number:
-                heappush(waiting, (time, number, item))
+                heappush(waiting, (getattr(time, "plain", time), number, item))
                 number += 1
             else:
                 self.reject(item, HoldFullError(self.name, self._hold, WAITING), time)

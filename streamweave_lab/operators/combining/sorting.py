@@ -10,14 +10,14 @@ from collections.abc import Iterator, Sequence
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.batch import Batch, watermarks_of
 from streamweave_lab.graph.on_columns import AllNeedRows, TakesColumns, as_rows
 from streamweave_lab.operators.combining.holding import PAUSE, HoldingNode
 
 if TYPE_CHECKING:
     from streamweave_lab.operators.combining.waiting_columns import Run, WaitingColumns
 
-FEWEST_ROWS = 48
+_FEWEST_ROWS = 48
 """Smaller batches are quicker as rows."""
 
 
@@ -51,6 +51,11 @@ class SortingNode(HoldingNode, TakesColumns):
         """Return whether an item before this event time waits as a row."""
         raise NotImplementedError
 
+    def _rows_on_time(self, batch: Batch) -> tuple[list[Any], list[float]]:
+        """Return what `_sort_out_late` does, by the watermarks that the times may carry."""
+        watermarks = watermarks_of(batch.times or ()) if self._outbox_for("on_batch").rows_behind else ()
+        return self._sort_out_late(batch, watermarks)
+
     def _take_columns(self, columns: Any, times: Any) -> None:
         from streamweave_lab.operators.combining.waiting_columns import WaitingColumns, late_rows  # it imports NumPy
 
@@ -59,7 +64,7 @@ class SortingNode(HoldingNode, TakesColumns):
             raise AllNeedRows("a later node needs the watermark before each item")
         if self.holds + len(columns) > self._hold:
             raise AllNeedRows("a batch does not fit into its hold=")
-        if len(columns) < FEWEST_ROWS and not self._waiting_runs():
+        if len(columns) < _FEWEST_ROWS and not self._waiting_runs():
             self.on_batch("in", as_rows(Batch(columns, times)))
             return
         late = None

@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any, SupportsIndex
 
 from streamweave_lab.durations import Duration, seconds_above_zero, seconds_if_duration
 from streamweave_lab.errors import GraphError, HoldFullError
-from streamweave_lab.graph.batch import Batch, plain_times, watermarks_of
+from streamweave_lab.graph.batch import Batch, plain_times
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.no_values import AGGREGATE_MAKERS
 from streamweave_lab.graph.fields.picking import Names, expression_of, live_picker, picker
@@ -220,8 +220,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
             self._hold_back(batch.items, None)
             self._advance_to(_BEFORE_ALL_TIMES)
         else:
-            watermarks = watermarks_of(batch.times or ()) if self._outbox_for("on_batch").rows_behind else ()
-            self._hold_back(*self._sort_out_late(batch, watermarks))
+            self._hold_back(*self._rows_on_time(batch))
 
     def advanced(self, frontier: float) -> None:
         """Send the rows that the frontier has passed."""

@@ -31,11 +31,13 @@ from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.on_columns import NeedsRows, OnColumns, split_for_retry
 from streamweave_lab.graph.source import ahead_of
 from streamweave_lab.graph.walks import edges_with_times_of
-from streamweave_lab.operators.combining.sorting import FEWEST_ROWS, SortingNode
+from streamweave_lab.operators.combining.sorting import SortingNode
 from streamweave_lab.operators.values.exact_time import Grid
 
 _STRETCH = 256
 """So many consecutive rows are compared with the watermark together."""
+_FEWEST_SORTED = 200
+"""Between a Merge or Rolling and its sinks, smaller batches are quicker as rows."""
 
 
 class ColumnWatermarker(Watermarker):
@@ -97,7 +99,7 @@ class ColumnWatermarker(Watermarker):
             self._next_cut = self._next_multiple(grid, batch_newest)
             newest = self._newest_up_to(seconds)
             cuts = list(self._needed_cuts(grid, seconds, newest))
-            if self._is_before_sorting and len(cuts) * FEWEST_ROWS > len(items):
+            if self._is_before_sorting and (len(cuts) - 1) * _FEWEST_SORTED > len(items):
                 items, times = items.tolist(), times.tolist()  # far quicker than for each tiny part
             return self._cut_batch(items, times, Times(newest), cuts, batch_newest)
         return self._cut_batch(items, times, capped_times=(), cuts=[], batch_newest=batch_newest)

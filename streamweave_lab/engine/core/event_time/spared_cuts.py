@@ -11,12 +11,14 @@ from collections import defaultdict
 from collections.abc import Collection
 
 from streamweave_lab.engine.core.event_time.item_watermarks import needs_each_watermark
+from streamweave_lab.engine.core.event_time.watermarks import gets_times_as_stamped
 from streamweave_lab.graph.facts import HOOKS_WITHOUT_ITEMS, overridden_hooks
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.graph.walks import edges_from_origins
 from streamweave_lab.operators.combining.holding import HoldingNode
+from streamweave_lab.operators.combining.sorting import SortingNode
 
 
 def may_spare_cuts(graph: Graph, needing: Collection[str]) -> bool:
@@ -27,6 +29,15 @@ def may_spare_cuts(graph: Graph, needing: Collection[str]) -> bool:
     # Any other node could make an item late that was on time at its source.
     holders = [node for node in senders if not node.keeps_times and not isinstance(node, TimeOrigin)]
     return all(map(_can_leap, (*holders, *(graph[name] for name in needing)))) and not _do_branches_meet(graph)
+
+
+def sorting_by_row(graph: Graph) -> set[str]:
+    """Return the Merges that need not even those cuts, because each row can tell them whether it is late."""
+    sorting = [node for node in graph if isinstance(node, SortingNode)]
+    # For a later window, a late item must keep its place among the watermarks.
+    onward = [edge.source for edge in graph.edges if not isinstance(edge.target.node, Sink)]
+    pass_late_on = {port.node.name for port in onward if port.name == "late"}
+    return {node.name for node in sorting if gets_times_as_stamped(node, graph, graph.nodes)} - pass_late_on
 
 
 def _can_leap(node: Node) -> bool:

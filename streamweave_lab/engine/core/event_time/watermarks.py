@@ -329,7 +329,7 @@ class Watermarker:
 def judge_by_row(nodes: Sequence[Node], graph: Graph) -> set[str]:
     """Return the names of the nodes that need no cuts, because each row tells them whether it is late."""
     by_name = {node.name: node for node in nodes}
-    return {node.name for node in nodes if node.judges_rows and _gets_times_as_stamped(node, graph, by_name)}
+    return {node.name for node in nodes if node.judges_rows and gets_times_as_stamped(node, graph, by_name)}
 
 
 def has_own_source(graph: Graph, name: str) -> bool:
@@ -337,7 +337,7 @@ def has_own_source(graph: Graph, name: str) -> bool:
     return graph._whole is None or not all(source.gives_marks for source in time_origins(graph, name))
 
 
-def _gets_times_as_stamped(node: Node, graph: Graph, by_name: Mapping[str, Node]) -> bool:
+def gets_times_as_stamped(node: Node, graph: Graph, by_name: Mapping[str, Node]) -> bool:
     """Return whether a node's items come from one source, by a single path on which no node changes their times."""
     way = edges_from_origins(graph, node.name)
     is_single_path = len({edge.target.node.name for edge in way}) == len(way)

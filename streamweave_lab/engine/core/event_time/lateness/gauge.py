@@ -346,7 +346,7 @@ class Gauge(Watcher):
         `core.grid` numbers these ends. Windows that judge each row by its BehindTime are not in it, and have no bound.
         """
         core = self._runner.core
-        if self._runner.node.judges_rows and self._runner in core.row_judging_windows:
+        if self._runner in core.row_judging_windows:
             return inf
         if core.grid is None or not isfinite(received):
             return received
