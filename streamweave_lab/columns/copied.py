@@ -7,10 +7,10 @@ own rows, as Arrow arrays. It gives the same Python rows as the original.
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Hashable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, tzinfo
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, NamedTuple
 
 import pyarrow as pa
@@ -88,9 +88,16 @@ def _form_of(columns: Columns, name: str, array: Any) -> TimeForm | None:
     is_of_pandas = type(example) is getattr(sys.modules.get("pandas"), "Timestamp", None)
     if is_of_pandas or type(example) is datetime:
         with suppress(ValueError):  # Arrow has no name for the zone
-            if _zone_name(example.tzinfo) == _zone_name(array.type.tz and pa.lib.string_to_tzinfo(array.type.tz)):
+            is_zone = _is_zone if isinstance(example.tzinfo, Hashable) else _is_zone.__wrapped__
+            if is_zone(array.type.tz, example.tzinfo, str(example.tzinfo)):
                 return TimeForm(example.tzinfo, example.unit if is_of_pandas else None, name in columns.block.settled)
     raise AllNeedRows(f"the times in {name!r} keep their zones only in whole rows")
+
+
+@lru_cache(maxsize=64)  # each of Arrow's conversions tries to import libraries that may be absent, which is slow
+def _is_zone(arrows_name: str | None, zone: tzinfo | None, _own_name: str) -> bool:
+    """Return whether Arrow means this zone. The cache needs its own name too, because equal offsets are equal."""
+    return _zone_name(zone) == _zone_name(pa.lib.string_to_tzinfo(arrows_name) if arrows_name else None)
 
 
 def _zone_name(zone: tzinfo | None) -> str | None:

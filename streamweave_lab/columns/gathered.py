@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from functools import partial
-from itertools import pairwise
+from itertools import accumulate, pairwise
 from typing import Any
 
 import numpy as np
@@ -13,6 +13,34 @@ from streamweave_lab.columns.batch import Block, Cells, Columns
 from streamweave_lab.columns.copied import copy_of
 from streamweave_lab.columns.derived import DerivedBlock, Field
 from streamweave_lab.columns.vector import Array, Vector
+
+_FEW_ROWS = 2048
+
+
+class Gatherer:
+    """Joins batches again and again. If few rows come from the same blocks as before, it joins those blocks once."""
+
+    def __init__(self) -> None:
+        self._starts: dict[Block, int] = {}
+        """The blocks of the last call, each with the index of its first row in `_whole`."""
+        self._whole: Block | None = None
+
+    def joined(self, *parts: Columns) -> Columns:
+        """Return the rows of `parts`, one after the other."""
+        blocks = dict.fromkeys(part.block for part in parts)
+        if len(blocks) == 1:
+            return Columns(parts[0].block, np.concatenate(list(map(_indexes, parts)))) if parts[1:] else parts[0]
+        if blocks.keys() <= self._starts.keys() and sum(map(len, parts)) <= _FEW_ROWS:
+            self._whole = self._whole or GatheredBlock(list(map(Columns, self._starts)))
+            return Columns(self._whole, np.concatenate([_indexes(part) + self._starts[part.block] for part in parts]))
+        self._starts = dict(zip(blocks, accumulate((block.length for block in blocks), initial=0), strict=False))
+        self._whole = None
+        return Columns(GatheredBlock(parts))
+
+
+def _indexes(part: Columns) -> Array:
+    places = part.places
+    return np.arange(places.start, places.stop) if isinstance(places, slice) else places
 
 
 class GatheredBlock(Block):

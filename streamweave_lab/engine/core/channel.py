@@ -15,6 +15,7 @@ from operator import iadd
 
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.items.moments import divided, joined
+from streamweave_lab.graph.on_columns import InColumns
 
 Entry = Batch | Watermark | Barrier
 
@@ -221,7 +222,7 @@ class Channel:
         count = 0
         while queue:
             entry = queue[0]
-            if type(entry) is Batch:
+            if type(entry) is Batch and not isinstance(entry.items, InColumns):  # joining columns would make rows
                 count += len(entry.items)
                 if count > limit or (batches and _has_times(entry) != _has_times(batches[0])):
                     break

@@ -14,7 +14,7 @@ import numpy as np
 
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.copied import copy_of
-from streamweave_lab.columns.gathered import GatheredBlock
+from streamweave_lab.columns.gathered import Gatherer
 from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import Array, taken
 from streamweave_lab.graph.on_columns import AllNeedRows
@@ -62,6 +62,7 @@ class WaitingColumns:
 
     def __init__(self) -> None:
         self.runs: list[Run] = []
+        self._gatherer = Gatherer()
 
     def add(self, columns: Columns, times: Times | None, number: int, read: Sequence[Array]) -> None:
         """Keep a batch whose first row has this arrival number. Raises: NeedsRows, and has then changed nothing."""
@@ -72,7 +73,7 @@ class WaitingColumns:
         if len({_form_of(run) for run in (new, *self.runs[:1])}) > 1:
             raise AllNeedRows("its batches have different columns, or different kinds of event times")
         joined = [run for run in self.runs if run.columns.block is columns.block and len(run) < _PIECE][-1:]
-        join = _gathered
+        join = self._gatherer.joined
         if not joined and len(short := [run for run in self.runs if len(run) < _LONG]) >= _MOST_SHORT_RUNS:
             joined = short
             join = copy_of
@@ -84,6 +85,8 @@ class WaitingColumns:
         Return None if there are none, or if they are scattered over too many runs.
         """
         due = [run for run in self.runs if run.seconds[0] < until]
+        if not self.runs:
+            self._gatherer = Gatherer()  # it would keep blocks alive
         if not due:
             return None
         ends = (run.seconds[:_PIECE].item(-1) for run in due if len(run) >= _LONG)
@@ -92,7 +95,7 @@ class WaitingColumns:
         if len(due) > _MOST_PARTS:
             return None
         parts = [self._cut(run, int(run.seconds.searchsorted(until))) for run in due]
-        return parts[0] if len(parts) == 1 else _sorted(parts, _gathered)
+        return parts[0] if len(parts) == 1 else _sorted(parts, self._gatherer.joined)
 
     def take_any(self, until: float) -> Run | None:
         """Remove and return a few rows that are to become Python rows; None if no row is before `until`."""
@@ -140,14 +143,3 @@ def _sorted(runs: Sequence[Run], join: Callable[..., Columns]) -> Run:
 def _concatenated(arrays: Sequence[Array]) -> Array:
     """Join arrays without turning ints into floats."""
     return np.concatenate(arrays, dtype=None if len({each.dtype for each in arrays}) == 1 else object)
-
-
-def _gathered(*parts: Columns) -> Columns:
-    block = parts[0].block
-    if len(parts) == 1:
-        return parts[0]
-    if any(part.block is not block for part in parts):
-        return Columns(GatheredBlock(parts))
-    places = [part.places for part in parts]
-    indexes = [np.arange(each.start, each.stop) if isinstance(each, slice) else each for each in places]
-    return Columns(block, np.concatenate(indexes))

@@ -17,11 +17,12 @@ def events(seed, count=900, disorder=40):
     ]
 
 
-def merged(*inputs, lag=40, after=None, **options):
+def merged(*inputs, lag=40, after=None, assigns=True, **options):
     merge = sw.Merge("merge", **options)
-    # Behind an Assign, each batch has a block of its own.
     sources = [sw.Replay(f"rows{n}", items, time="at", lag=lag) for n, items in enumerate(inputs)]
-    paths = [source >> sw.Assign(f"{source.name}_y", y=sw.col("id") / 2) >> merge for source in sources]
+    if assigns:  # each batch then has a block of its own
+        sources = [source >> sw.Assign(f"{source.name}_y", y=sw.col("id") / 2) for source in sources]
+    paths = [source >> merge for source in sources]
     out = (merge >> after if after else merge) >> sw.Collect("out")
     return sw.Graph("g", *paths, out, merge.late >> sw.Collect("late"), merge.error >> sw.Collect("error"))
 
@@ -30,30 +31,32 @@ def written(run):
     return {port: list(map(repr, run[port].items)) for port in ("out", "late", "error")}
 
 
-@pytest.mark.parametrize("deterministic", [True, False])
+@pytest.mark.parametrize(
+    ("form", "deterministic"), [(pa.Table.from_pylist, True), (pa.Table.from_pylist, False), (list, True)]
+)
 @pytest.mark.parametrize("lag", [40, 36, 5])
-def test_a_table_leaves_in_order_without_its_late_rows(lag, deterministic):
+def test_a_table_leaves_in_order_without_its_late_rows(lag, form, deterministic):
     rows, newest, late = events(0), 0, []
     for row in rows:
         newest = max(newest, row["at"])
         late += [row["id"]] * (row["at"] < newest - lag)
-    run = merged(pa.Table.from_pylist(rows), lag=lag).run_to_end(deterministic=deterministic)
+    run = merged(form(rows), lag=lag).run_to_end(deterministic=deterministic)
     assert [row["id"] for row in run["late"].items] == late
     expected = sorted((row for row in rows if row["id"] not in late), key=lambda row: row["at"])
     assert run["out"].items == [row | {"y": row["id"] / 2} for row in expected]
-    assert run.status().node("merge").columns_note == "It works on columns."
+    assert form is list or run.status().node("merge").columns_note == "It works on columns."
 
 
-@pytest.mark.parametrize("lag", [36, 1000])
+@pytest.mark.parametrize(("lag", "assigns"), [(36, False), (36, True), (1000, True)])
 @pytest.mark.parametrize(
     "changed",
     [dict, lambda row: row | {"x": 0.5}, lambda row: row | {"more": 1}, lambda row: row | {"at": row["at"] + 0.5}],
     ids=["alike", "types", "fields", "times"],
 )
-def test_several_tables_give_the_rows_ties_and_late_items_of_lists(changed, lag):
+def test_several_tables_give_the_rows_ties_and_late_items_of_lists(changed, lag, assigns):
     inputs = events(0), list(map(changed, events(1))), events(2)
-    run = merged(*map(pa.Table.from_pylist, inputs), lag=lag).run_to_end()
-    assert written(run) == written(merged(*inputs, lag=lag).run_to_end())
+    run = merged(*map(pa.Table.from_pylist, inputs), lag=lag, assigns=assigns).run_to_end()
+    assert written(run) == written(merged(*inputs, lag=lag, assigns=assigns).run_to_end())
 
 
 @pytest.mark.parametrize("hold", [300, 1_000_000])

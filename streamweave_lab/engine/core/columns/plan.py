@@ -20,7 +20,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, facts_of, overridden_hooks
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.node import Node, Sink
-from streamweave_lab.graph.on_columns import GivesColumns, InColumns, OnColumns, TakesColumns, Wanted, as_rows
+from streamweave_lab.graph.on_columns import GivesColumns, OnColumns, TakesColumns, Wanted, as_rows
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import STOP, edges_after
@@ -35,11 +35,6 @@ class ColumnsChannel(Channel):
     """An edge whose batches may be columns."""
 
     __slots__ = ()
-
-    def gather(self, limit: int, *, over_watermarks: bool) -> None:
-        """Leave columns apart, because joining them would make rows. Lists are joined as usual."""
-        if not any(isinstance(getattr(each, "items", None), InColumns) for each in self.queue):
-            super().gather(limit, over_watermarks=over_watermarks)
 
 
 class RowsChannel(Channel):
