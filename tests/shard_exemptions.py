@@ -92,6 +92,10 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
     # Where streams meet, timing decides which items are late, and which row has arrived first.
     "test_names_give_the_results_of_functions_for_dicts_and_objects[CombineLatest by input]": (MergeOrder("n"),),
     "test_a_result_is_right_unless_the_run_warns_and_the_advised_lags_make_it_right": (MergeOrder("join"),),
+    "test_several_tables_give_the_rows_ties_and_late_items_of_lists": (MergeOrder("merge"),),
+    "test_a_table_and_a_list_share_the_order_and_the_hold": (MergeOrder("merge"),),
+    "test_a_window_takes_the_merged_columns": (MergeOrder("merge"),),
+    "test_far_fewer_batches_give_the_same_results_and_late_items": (MergeOrder("node"),),
     "test_each_source_is_raised_by_what_its_own_items_need": (MergeOrder("tens"), MergeOrder("same")),
     "test_by_arrival_one_warning_says_that_items_came_before_their_row": (Warned("named", "data.row_after_item"),),
     # Items of several shards meet before a node that goes by their order.

@@ -24,7 +24,7 @@ _LONG = 2048
 _MOST_SHORT_RUNS = 8
 _MOST_PARTS = 16
 """To gather rows from more runs than this is slower than to sort them one by one."""
-_PIECE = 16_384
+_PIECE = 8192
 """About so many rows of each run leave together."""
 _FEWEST_MADE = 64
 _MOST_MADE = 256

@@ -61,6 +61,7 @@ class RollingRun:
     def sending(self) -> Iterator[None]:
         """Send the rows with their results. From the first that a frame refuses, they wait as rows instead."""
         node, run = self._node, self._run
+        yield from PAUSE[: len(run) // 128]  # it has just been sorted
         numbers = dict(zip(dict.fromkeys(keys := self._keys.tolist()), count(), strict=False))
         node._key_table.touch(numbers)
         if len(numbers) * _FEWEST_SCANNED <= len(run) and self._can_scan(list(map(node._frames.get, numbers))):
@@ -107,16 +108,17 @@ class RollingRun:
                         continue
                     if peers:
                         yield from self._filling_peers(results)
-                    results.append(row := {})
+                    row: Row = {}
                     fill(row, seen)
+                    results.append(row)
             finally:
                 self._note(rows[self._filled : self._filled + len(results)], results)
             yield from PAUSE[: len(some) // 4]
 
     def _filling_peers(self, results: list[Row]) -> Iterator[None]:
         for seen, frame in self._peers:
-            results.append(row := {})
-            self._node._row_maker.make(row, self._node._with_peers(seen, frame))
+            results.append({})
+            self._node._row_maker.make(results[-1], self._node._with_peers(seen, frame))
             yield
         self._peers.clear()
 
@@ -151,7 +153,7 @@ class RollingRun:
         else:
             places = ends + (frames[key].place if key in frames else 0)
         # The head goes up to the first row that needs none from before this run.
-        head = ends.take(max(steps_back, places.searchsorted(places[0] + reach, "right")), mode="clip")
+        head = int(ends.take(max(steps_back, places.searchsorted(places[0] + reach, "right")), mode="clip"))
         yield from self._adding(rows[:head], frames)
         stacks = self._stacks(frames[key], places, head)
         # A new frame that gets the last two stacks has all that later rows need.
