@@ -62,6 +62,7 @@ class Block:
         self.cells = cells or partial(_cells_of_rows, rows)
         self.names = names
         self._column = column
+        self._arrays: dict[str, Any] = {}
         self._vector_or_reason: dict[str, Vector | str] = {}
         """A cache by field name: the converted column, or the message of the NeedsRows that it raised."""
         self.seconds: Array | None = None
@@ -77,12 +78,22 @@ class Block:
         """Return some rows of a column as `Columns.array` does. Raises: NeedsRows."""
         return plain_array(self._existing_column(name), places)
 
+    def has_texts(self, name: str) -> bool:
+        """Return whether a column is held as Arrow's texts, and is no Vector yet. Raises: NeedsRows."""
+        kind = None if name in self._vector_or_reason else getattr(self._cached_column(name), "type", None)
+        return getattr(kind, "value_type", kind) in (pa.string(), pa.large_string(), pa.string_view())
+
     def _make_vector(self, name: str) -> Vector:
         vector = vector_of(name, self._existing_column(name), self.known_labels)
         return vector if self.has_one_zone else vector._replace(zone=None)
 
+    def _cached_column(self, name: str) -> Any | None:
+        if name not in self._arrays:  # each batch of this block asks again, and the source may have to convert it
+            self._arrays[name] = self._column(name)
+        return self._arrays[name]
+
     def _existing_column(self, name: str) -> Any:
-        if (column := self._column(name)) is None:
+        if (column := self._cached_column(name)) is None:
             raise NeedsRows(f"the table has no column {name!r}")
         return column
 

@@ -13,12 +13,10 @@ from functools import partial
 from types import NoneType
 from typing import Any, NamedTuple
 
-import numpy as np
-
 from streamweave_lab.columns.arrays import array_of, without_nan
 from streamweave_lab.columns.batch import Block, Cells, Columns, places_of
 from streamweave_lab.columns.evaluation import values_of
-from streamweave_lab.columns.vector import Array, Vector
+from streamweave_lab.columns.vector import Array, Vector, all_missing
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.items.dict_rows import as_dicts
 from streamweave_lab.graph.items.item_fields import fields_or_none
@@ -77,6 +75,11 @@ class DerivedBlock(Block):
         self.fields = fields
         self.settled = [name for name, field in fields.items() if field.is_settled]
 
+    def has_texts(self, name: str) -> bool:
+        """Return whether a column is held as Arrow's texts, and is no Vector yet. Raises: NeedsRows."""
+        field = _field(self.fields, name)
+        return field.columns.block.has_texts(field.name)
+
     def _make_vector(self, name: str) -> Vector:
         field = _field(self.fields, name)
         return field.columns.vector(field.name)
@@ -121,11 +124,6 @@ def selected(columns: Columns, sources: Mapping[str, str]) -> Columns:
     return Columns(DerivedBlock(len(columns), chosen))
 
 
-def all_missing(length: int) -> Vector:
-    """Return a column in which every value is missing."""
-    return Vector("float", values=np.zeros(length), missing=np.ones(length, bool))
-
-
 def _field(fields: Mapping[str, Field], name: str) -> Field:
     if name not in fields:
         raise NeedsRows(f"the table has no column {name!r}")
@@ -133,13 +131,13 @@ def _field(fields: Mapping[str, Field], name: str) -> Field:
 
 
 def _calculated(name: str, expression: Expression, fields: Mapping[str, Field], length: int) -> Field:
-    if expression.symbol == "field":
+    if expression._is_field:
         return _field(fields, expression.operands[0])._replace(is_read=True, is_settled=True)
     read = {each: _field(fields, each) for each in expression.fields}
     operands = Columns(DerivedBlock(length, read))
     by_rows = partial(_by_rows, expression, operands)
     depth = 0
-    if expression.symbol == "value":  # it cannot fail, so it can wait
+    if expression._is_constant:  # it cannot fail, so it can wait
         constant = expression.operands[0]
         make = partial(all_missing, length) if is_missing(constant) else partial(values_of, expression, operands)
         column = NewColumn(make, by_rows)

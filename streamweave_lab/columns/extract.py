@@ -15,8 +15,10 @@ import numpy as np
 
 from streamweave_lab.columns.batch import Block, Columns
 from streamweave_lab.columns.vector import Array, Vector, distinct_of
+from streamweave_lab.graph.checks.zones import zone_name
 from streamweave_lab.graph.items.dict_rows import as_dicts
 from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.graph.values.dates import as_datetime, as_time
 
 _TIMES = ("instant", "local time")
 
@@ -27,6 +29,8 @@ class Extract(Block):
     def __init__(self, length: int, vectors: Mapping[str, Vector], examples: Mapping[str, datetime]) -> None:
         self._examples = examples
         self.vectors = {name: _without_spare_labels(vector) for name, vector in vectors.items()}
+        for name, example in examples.items():
+            self.vectors[name] = self.vectors[name]._replace(zone=example.tzinfo and zone_name(example.tzinfo))
         super().__init__(length, lambda _: None, partial(_rows, self.vectors, examples), tuple(vectors))
         self._vector_or_reason.update(self.vectors)
 
@@ -92,7 +96,7 @@ def _example(columns: Columns, name: str, vector: Vector) -> datetime:
         row = columns[0 if vector.missing is None else int(vector.missing.argmin())]
         value = row[name] if type(row) is dict else None
         if type(value) is datetime and type(value.tzinfo) in (type(None), timezone, ZoneInfo):
-            return value
+            return as_datetime(as_time(value))  # in its zone, also if it has a fixed offset for a repeated hour
     raise NeedsRows(f"the times in {name!r} keep their zones and digits only in whole rows")
 
 

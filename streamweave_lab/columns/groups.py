@@ -15,7 +15,7 @@ import numpy as np
 
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import values_of
-from streamweave_lab.columns.vector import Array, Vector, distinct_of
+from streamweave_lab.columns.vector import TIME_KINDS, Array, Vector, distinct_of
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.on_columns import NeedsRows
 
@@ -70,21 +70,20 @@ def by_code_and_key(codes: Array, bound: int, key: Expression | None, columns: C
     if key is None:
         groups = Groups.of_codes(codes, bound)
         return groups, [None] * len(groups.first_rows)
-    # A key such as (city, day) has the symbol "tuple". Each of its parts is evaluated to one vector.
-    parts: tuple[Expression, ...] = key.operands if key.symbol == "tuple" else (key,)
+    parts = key._members  # each part of a key such as (city, day) is evaluated to one vector
     vectors = [values_of(part, columns) for part in parts]
     groups = _group_by_vectors(codes, bound, vectors)
     values_by_part = [
         values_at(groups.first_rows, vector, part, columns) for vector, part in zip(vectors, parts, strict=True)
     ]
-    if key.symbol == "tuple":
+    if key._is_tuple:
         return groups, list(zip(*values_by_part, strict=True))
     return groups, values_by_part[0]
 
 
 def values_at(rows: Array, vector: Vector, expression: Expression, columns: Columns) -> list[Any]:
     """Return the Python values of an expression in some rows. `vector` has its values for the whole batch."""
-    if vector.kind in ("instant", "local time"):
+    if vector.kind in TIME_KINDS:
         # A vector lacks the class and the zone of a time, so evaluate the expression on the rows themselves.
         return list(map(expression.function, columns.at(rows)))
     return vector.at(rows).tolist()

@@ -98,11 +98,10 @@ class ColumnLookup:
         vectors = [columns.vector(name) for name in self._key.fields]
         missing = missing_in_any(*vectors)
         first = vectors[0]
-        # The symbol "field" means that the key is one field as it is, not a tuple or a calculation.
         # A column of texts is held as indexes into a list of its distinct values, `labels`.
-        if self._key.symbol == "field" and first.labels is not None and len(first.labels) <= _SMALL:
+        if self._key._is_field and first.labels is not None and len(first.labels) <= _SMALL:
             return first.labels, first.values, missing
-        if self._key.symbol == "field" and first.kind == "int":
+        if self._key._is_field and first.kind == "int":
             # Take all numbers of a narrow range. Its ends are rounded, so that the next batch probably has the same.
             low = int(first.values.min()) // 256 * 256
             high = (int(first.values.max()) // 256 + 1) * 256

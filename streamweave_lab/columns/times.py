@@ -8,21 +8,26 @@ result through the graph. A watermark is a source's promise that no row with an 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from datetime import timedelta, tzinfo
+from contextlib import suppress
 from typing import Any, overload
 
 import numpy as np
 
-from streamweave_lab.clock import NAIVE_EPOCH, SYSTEM_CLOCK
+from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import values_of
-from streamweave_lab.columns.vector import EXACT, Array, Vector, distinct_of, largest, taken
+from streamweave_lab.columns.operations.distinct import each_distinct
+from streamweave_lab.columns.operations.parsing import quickly_parsed
+from streamweave_lab.columns.operations.texts import arrow_of
+from streamweave_lab.columns.operations.zones import DAY, offsets_at_readings
+from streamweave_lab.columns.vector import EXACT, TIME_KINDS, Array, Vector, largest, taken
 from streamweave_lab.graph.batch import all_behind, behind
-from streamweave_lab.graph.fields.times import named_time_of
+from streamweave_lab.graph.fields.expressions import Expression
+from streamweave_lab.graph.fields.times import NamedTime, named_time_of
 from streamweave_lab.graph.on_columns import NeedsRows
 
-_MICROSECOND = timedelta(microseconds=1)
-_MICROSECONDS_PER_HOUR = 3_600_000_000
+_FEW_TEXTS = 32
+"""Python reads so many times more quickly than Arrow."""
 _NO_VALID_TIME = "an item has no valid event time"
 
 
@@ -92,17 +97,20 @@ def read_seconds(columns: Columns, time: Callable[[Any], Any], ahead: float | No
     named = named_time_of(time)  # the expression and the zone, if `time=` was given by a field's name
     if named is None:
         raise NeedsRows("time= is a function")
-    vector = values_of(named.expression, columns)
+    return named_seconds(columns, named, ahead)
+
+
+def named_seconds(columns: Columns, named: NamedTime, ahead: float | None) -> Array:
+    """Do what `read_seconds` does, for a time that is given by name."""
+    vector = _read_times(columns, named)
     if vector.missing is not None and vector.missing.any():
         raise NeedsRows(_NO_VALID_TIME)
-    if vector.kind == "label":  # texts or dates
-        seconds = _parse_labels(vector, time, named.expression.fields)
-    elif vector.kind in ("int", "float"):
+    if vector.kind in ("int", "float"):
         seconds = _checked_numbers(vector)
     elif vector.kind == "instant":  # microseconds since 1970 in UTC; a "local time" has them without a zone
         seconds = _to_seconds(vector.values)
     elif vector.kind == "local time" and named.zone is not None:
-        seconds = _to_seconds(vector.values - _utc_offsets(vector.values, named.zone))
+        seconds = _to_seconds(vector.values - offsets_at_readings(vector.values, named.zone))
     else:
         raise NeedsRows(_NO_VALID_TIME)
     if ahead is not None and len(seconds) and seconds.max() > SYSTEM_CLOCK.wall() + ahead:
@@ -132,32 +140,25 @@ def _to_seconds(microseconds: Array) -> Array:
     return microseconds / 1e6
 
 
-def _parse_labels(vector: Vector, time: Callable[[Any], Any], fields: tuple[str, ...]) -> Array:
-    """Return the seconds for a column of texts or dates, by calling `time` on a made-up row for each distinct one."""
-    # The column holds codes, which are indexes into `vector.labels`.
-    distinct_codes, index_by_row = distinct_of(vector.values)
-    labels = Vector("label", distinct_codes, missing=None, labels=vector.labels).tolist()
+def _read_times(columns: Columns, named: NamedTime) -> Vector:
+    """Return the values that `time=` names, with texts and dates turned into times or seconds."""
+    expression, date_format = named.expression, named.date_format
+    if len(columns) > _FEW_TEXTS and _may_be_text(expression, columns):
+        with suppress(NeedsRows, ArithmeticError, TypeError, ValueError):  # `values_of` gives the reason
+            times = quickly_parsed(arrow_of(expression, columns), date_format)
+            if times is not None and largest(times.values) < EXACT - DAY:
+                return times
+    vector = values_of(expression, columns)
+    if vector.kind in TIME_KINDS or (vector.labels is None and date_format is None):
+        return vector
     try:
-        seconds: Array = np.array([time(dict.fromkeys(fields, label)) for label in labels], float)[index_by_row]
+        return each_distinct(named.seconds_of_value(), vector)
     except (ArithmeticError, TypeError, ValueError):
         raise NeedsRows(_NO_VALID_TIME) from None
-    return seconds
 
 
-def _utc_offsets(local: Array, zone: tzinfo) -> Array | int:
-    """Return by how many microseconds the clocks of a zone are ahead of UTC at these local times."""
-
-    def offset(microseconds: int) -> int:
-        return (zone.utcoffset(NAIVE_EPOCH + microseconds * _MICROSECOND) or timedelta()) // _MICROSECOND
-
-    if zone.utcoffset(None) is not None:  # a fixed offset
-        return offset(0)
-    # Ask the zone only for the first and the last microsecond of each distinct hour.
-    hours, codes = distinct_of(local // _MICROSECONDS_PER_HOUR)  # `codes` has each row's index into `hours`
-    hour_starts = hours * _MICROSECONDS_PER_HOUR
-    at_start = np.array([offset(each) for each in hour_starts.tolist()])
-    at_end = np.array([offset(each + _MICROSECONDS_PER_HOUR - 1) for each in hour_starts.tolist()])
-    offsets: Array = at_start[codes]
-    for index in np.flatnonzero((at_start != at_end)[codes]).tolist():  # the clocks change within this row's hour
-        offsets[index] = offset(local.item(index))
-    return offsets
+def _may_be_text(expression: Expression, columns: Columns) -> bool:
+    """Return whether it may pay to ask for an Arrow array. A Vector of many distinct texts is slow to make."""
+    if not expression._is_field:
+        return expression._gives == "str"
+    return columns.block.has_texts(expression.operands[0])

@@ -21,6 +21,9 @@ from streamweave_lab.graph.on_columns import NeedsRows
 Array = NDArray[Any]
 Kind = Literal["bool", "int", "float", "label", "instant", "local time"]
 
+NUMBER_KINDS = ("bool", "int", "float")
+TIME_KINDS = ("instant", "local time")
+INT64_LIMIT = 2**63
 EXACT = 2**53
 """Up to here, a float holds every whole number."""
 
@@ -72,6 +75,11 @@ class Vector(NamedTuple):
             missing = is_nan if missing is None else is_nan | missing
         return cls("float", _zero_where(missing, values), missing)
 
+    @property
+    def is_all_missing(self) -> bool:
+        """Whether no row has a value. Its kind means nothing then."""
+        return self.missing is not None and bool(self.missing.all())
+
     def tolist(self) -> list[Any]:
         """Return numbers and labels as Python values, and None for missing ones."""
         values: list[Any] = self.values.tolist()
@@ -86,6 +94,17 @@ class Vector(NamedTuple):
         """Return some of the rows."""
         missing = None if self.missing is None else taken(self.missing, rows)
         return Vector(self.kind, taken(self.values, rows), missing, self.labels, self.is_cut, self.zone)
+
+
+def all_missing(length: int) -> Vector:
+    """Return a column in which every value is missing."""
+    return Vector("float", values=np.zeros(length), missing=np.ones(length, bool))
+
+
+def check_exact(*vectors: Vector) -> None:
+    """Refuse whole numbers that a float cannot hold. NumPy would round them before it calculates or compares."""
+    if any(each.kind == "int" and largest(each.values) > EXACT for each in vectors):
+        raise OverflowError
 
 
 def taken(values: Array, rows: slice | Array) -> Array:
@@ -112,7 +131,7 @@ def vector_of(name: str, column: Any, known: KnownLabels | None = None) -> Vecto
     if types.is_boolean(arrow_type):
         return Vector("bool", numbers_of(column.cast(pa.uint8()), np.uint8) != 0, missing)
     if types.is_null(arrow_type):  # all values are missing, so any kind will do
-        return Vector("float", np.zeros(len(column)), np.ones(len(column), bool))
+        return all_missing(len(column))
     if types.is_timestamp(arrow_type):
         return _time_vector(name, column, missing)
     return _label_vector(name, column, missing, {} if known is None else known)
@@ -180,7 +199,7 @@ def _label_vector(name: str, column: Any, missing: Array | None, known: KnownLab
     except (ValueError, OverflowError):
         raise NeedsRows(f"{name!r} has a value that Python cannot hold") from None
     if not labels:  # all values are missing
-        return Vector("float", np.zeros(len(column)), np.ones(len(column), bool))
+        return all_missing(len(column))
     known[name] = _Labels(coded.dictionary, labels)
     codes = numbers_of(coded.indices, str(coded.type.index_type)).astype(np.int64, copy=False)
     return Vector("label", _zero_where(missing, codes), missing, labels)

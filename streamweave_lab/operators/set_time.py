@@ -6,8 +6,7 @@ The node only reads the times. The engine makes the watermarks from them, in the
 from __future__ import annotations
 
 from collections.abc import Callable
-from datetime import date, datetime
-from functools import lru_cache
+from datetime import datetime
 from typing import Any, TypeVar
 
 from streamweave_lab.durations import Duration, seconds_from_zero
@@ -15,7 +14,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
-from streamweave_lab.graph.fields.times import Zone, named_time_of, time_function
+from streamweave_lab.graph.fields.times import NamedTime, Zone, in_format, named_time_of, time_function
 from streamweave_lab.graph.fields.uses import Use, use_of_time
 from streamweave_lab.graph.items.date_formats import check_date_format
 from streamweave_lab.graph.items.event_time import event_times
@@ -76,7 +75,9 @@ class SetTime(TimeOrigin, Step[T, T], TakesColumns):
         self._read = read
         if date_format is not None:
             check_date_format(self, date_format, reads_event_time=True, zone=zone, takes_excel=False)
-            self.time = time_function(self, lambda item: _in_format(read(item), date_format), zone)
+            named = named_time_of(self.time)
+            self.time = time_function(self, lambda item: in_format(read(item), date_format), zone)
+            vars(self.time)["formatted_time"] = named and named._replace(date_format=date_format)
         self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
         self.ahead = None if ahead is None else seconds_from_zero(self, "ahead", ahead)
 
@@ -105,25 +106,18 @@ class SetTime(TimeOrigin, Step[T, T], TakesColumns):
             items, times = [items[index] for index in valid], [times[index] for index in valid]
         self.send("out", items, times)
 
+    def _time_for_columns(self) -> NamedTime | None:
+        return named_time_of(self.time) or named_time_of(self.time, "formatted_time")
+
     def _fields_needed(self) -> frozenset[str] | str:
-        named = named_time_of(self.time)
-        if named is None or named.expression.symbol == "tuple":
-            return "time= is not the name of one column, or has a date_format="
+        named = self._time_for_columns()
+        if named is None or named.expression._is_tuple:
+            return "time= is not the name of one column"
         return super()._fields_needed()
 
     def _take_columns(self, columns: Any, times: Any) -> None:
-        from streamweave_lab.columns.times import Times, read_seconds  # it imports NumPy
+        from streamweave_lab.columns.times import Times, named_seconds  # it imports NumPy
 
-        times = Times(read_seconds(columns, self.time, self.ahead))
+        named: Any = self._time_for_columns()  # it is set, or `_fields_needed` would have asked for rows
+        times = Times(named_seconds(columns, named, self.ahead))
         self.send("out", columns, times)
-
-
-_strptime = lru_cache(maxsize=1024)(datetime.strptime)  # it is slow, and the lines of a log repeat their times
-
-
-def _in_format(value: Any, date_format: str) -> Any:
-    """Read a value as a time in this format. The values of several fields are joined by spaces. Raises: ValueError."""
-    if value is None or isinstance(value, date):
-        return value
-    text = " ".join(map(str, value)) if isinstance(value, tuple) else str(value)
-    return _strptime(text.strip(), date_format)

@@ -145,7 +145,7 @@ def _pools(dice: Random, setting: Setting) -> dict[str, Column]:
         "share": Column("float32", [0.1, 0.2, 0.5, 2.0, -1.25, 19.99], pa.float32()),
         "price": Column("decimal", prices, pa.decimal128(10, 2)),
         "k": Column("text", ["a", "b", "c"], pa.string()),
-        "word": Column("text", ["a", "B", "é", "z", "a b", 'say "a", b', "it's", "日本", ""], pa.string()),
+        "word": Column("text", ["a", "B", "é", "z", "a b", 'say "a", b', "it's", "日本", "Жук", ""], pa.string()),
         "code": Column("numeral", ["7", "9", "10", "100", "-7", "2"], pa.string()),
         "flag": Column("bool", [True, False], pa.bool_()),
         "day": Column("date", [first_day + timedelta(days=days) for days in (-40, -1, 0, 1)], pa.date32()),

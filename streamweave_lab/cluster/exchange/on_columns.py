@@ -55,7 +55,7 @@ def extract_of(columns: Columns, reads: Sequence[Read], config: Any) -> Extract:
             continue
         if settings := expression._settings:
             expression = bound(expression, defaults_of(settings) if config is None else values_in(config, settings))
-        parts = expression.operands if expression.symbol == "tuple" else (expression,)
+        parts = expression._members
         for part in parts:
             if values_of(part, columns).kind not in ("bool", "int", "float") and read.use & Use.CALCULATED:
                 raise NeedsRows(f"{part} has values that are not numbers")

@@ -11,11 +11,13 @@ from typing import Any
 
 from streamweave_lab.showing import did_you_mean
 
+IF_ELSE = 'sw.when(sw.col("qty") > 5).then("big").otherwise("small")'
 _OURS = (
     ("retries maxretries retry tries attempts maxattempts backoff", 'sw.Call("name", f, attempts=3)'),
     ("concurrency parallelism parallel threads workers maxworkers asyncmap", 'sw.Call("name", f, concurrency=16)'),
     ("rate ratelimit ratelimiter rps qps rpm", 'sw.Call("name", f, rate="300/min")'),
-    ("batch batchsize mapbatches", 'sw.Call("name", f, batch=64), or sw.Batches for lists'),
+    ("mapbatches", 'sw.MapBatches("name", f, format="pandas")'),
+    ("batch batchsize", 'sw.Call("name", f, batch=64), or sw.Batches for lists'),
     ("ordered", 'sw.MapAsync("name", f, concurrency=16, ordered=False)'),
     (
         "onerror errors ignoreerrors deadletter",
@@ -27,7 +29,18 @@ _OURS = (
     ("rolling rollingmean rollingsum movingaverage over", 'sw.Rolling("name", {"mean": sw.mean("temp")}, over=20)'),
     ("shift lag diff pctchange previous", 'sw.Rolling("name", {"before": sw.previous("temp")}, over=2)'),
     ("time timestamp lag= watermark withwatermark assigntimestamps", 'sw.SetTime("name", time="at", lag="5min")'),
-    ("groupby keyby partitionby", "key= in a Window, Reduce or Rolling"),
+    ("groupby keyby", "key= in a Window, Reduce or Rolling"),
+    (
+        "partitionby partitioncols partitionon",
+        'partition_by=["day"] in a file sink such as ParquetFile for a folder for each value, or key= to group rows',
+    ),
+    ("ifelse iif case casewhen", IF_ELSE),
+    ("where", f"{IF_ELSE} to choose a value, or sw.Filter to keep rows"),
+    ("ifnull nvl", 'sw.coalesce("mobile", "phone")'),
+    ("literal", 'sw.lit("text")'),
+    ("todatetime strptime", 'sw.col("at").str.to_datetime("%d/%m/%Y %H:%M")'),
+    ("concatstr", 'sw.col("a") + "-" + sw.col("b")'),
+    ("sqrt exp floor ceil clip", 'it as a method, as in sw.col("qty").sqrt()'),
     ("cumsum scan aggregate agg", 'sw.Reduce("name", {"total": sw.sum("price")}), or a Window'),
     ("resample hopping", 'sw.Window with sw.Tumbling("5min") or sw.Sliding("1h", every="5min")'),
     ("explode unnest flatten", 'sw.FlatMap("name", "readings")'),

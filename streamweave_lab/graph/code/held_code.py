@@ -157,7 +157,7 @@ def _describe_callable_object(instance: object, held_code: list[Any], depth: int
 def _describe_expression(operand: object) -> object:
     if isinstance(operand, Expression):
         operand = operand._without_value
-        if operand.symbol == "setting":  # its default and its value are configuration, not code
+        if operand._is_setting:  # its default and its value are configuration, not code
             return operand.symbol, operand.operands[0].name
         return operand.symbol, [_describe_expression(each) for each in operand.operands]
     return plain_text(operand)

@@ -4,9 +4,8 @@ Operators on an Expression calculate nothing, but build a tree. `sw.col("temp") 
 
     Expression(">", Expression("field", "temp"), Expression("value", 20))
 
-Besides operators and the names of methods, a symbol may be "field" (read by name), "value" (a constant), "part" (a
-nested field) or "tuple" (a list of names, as in `key=["a", "b"]`). `function_of` turns the tree into a function of one
-item. The engine can also evaluate the same tree on whole columns.
+Each symbol has a row in `graph/operations/table.py`. With it, `function_of` turns the tree into a function of one item,
+and the engine evaluates the same tree on whole columns.
 
 The symbol "setting" stands for a constant that is not known yet. `settings.py` turns it into a "value", whose second
 operand then says where that came from.
@@ -14,16 +13,23 @@ operand then says where that came from.
 
 from __future__ import annotations
 
+import builtins
+import math
 import re
 import warnings
 from collections.abc import Callable, Iterable
-from functools import cached_property
-from typing import TYPE_CHECKING, Any, NoReturn
+from functools import cached_property, reduce
+from typing import TYPE_CHECKING, Any, Literal, NoReturn
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.checks.familiar_names import hint_for
-from streamweave_lab.graph.fields.no_values import NoValue, check_constant, refuse_aggregate
+from streamweave_lab.graph.checks.familiar_names import IF_ELSE
+from streamweave_lab.graph.fields.namespaces import ListMethods, TextMethods, TimeMethods
+from streamweave_lab.graph.fields.no_values import NoValue, Unfinished, check_constant, refuse_aggregate
 from streamweave_lab.graph.fields.on_rows import Function, condition_of, function_of
+from streamweave_lab.graph.operations.foreign_names import advice_for, from_ufunc, numpy_error
+from streamweave_lab.graph.operations.methods import argument_problem
+from streamweave_lab.graph.operations.shown import bracketed
+from streamweave_lab.graph.operations.table import OPERATIONS, Operation
 from streamweave_lab.graph.values.casting import TYPES
 from streamweave_lab.graph.values.comparing import member_of
 from streamweave_lab.graph.values.missing import is_missing
@@ -33,22 +39,6 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.fields.declarations import Declaration
 
 
-_METHODS = ("cast", "fill_null", "is_in", "is_null", "round")
-_HINT_BY_FOREIGN_METHOD = {
-    name: f"write {instead}"
-    for names, instead in (
-        ("isin", ".is_in(…)"),
-        ("astype", ".cast(float)"),
-        ("fillna fill_nan coalesce", ".fill_null(…)"),
-        ("struct field get", 'sw.col("place")["city"] for a nested field'),
-        ("isna isnull is_nan", ".is_null()"),
-        ("notna notnull is_not_null", '~sw.col("temp").is_null()'),
-        ("between is_between", '(sw.col("temp") >= 0) & (sw.col("temp") <= 40)'),
-        ("count first last max mean min std sum", 'an aggregate such as sw.mean("temp") in a Window or a Reduce'),
-    )
-    for name in names.split()
-}
-"""Advice for users who try a method of pandas or Polars, by the name of that method."""
 _FORMATTED = re.compile(r"(?<![A-Za-z])(?:col|setting)\('[^']+'\)")
 """Matches an expression that an f-string, `format` or `str` has turned into text."""
 _MAX_DIGITS = 22
@@ -73,7 +63,9 @@ def col(name: str) -> Expression:
     - And, or and not, with each comparison in brackets: `(sw.col("temp") > 0) & ~sw.col("sensor").is_in(["a", "b"])`.
     - The bits of whole numbers: `(sw.col("status") & 4) == 4`.
     - Nested fields: `sw.col("place")["city"]`.
-    - The methods `cast`, `fill_null`, `is_in`, `is_null` and `round`.
+    - If and else: `sw.when(sw.col("qty") > 5).then("big").otherwise("small")`.
+    - Methods with the names of Polars, which `Expression` lists: `sw.col("qty").clip(0, 9).sqrt()`.
+    - Texts and times: `sw.col("shop").str.to_lowercase()` and `sw.col("at").dt.hour()`.
     - Constants that can change during a run: `sw.col("temp") > sw.setting("least", -50)`.
 
     An aggregate such as `sw.previous("temp")` is refused in an expression; a `Rolling` makes a column of it.
@@ -105,6 +97,58 @@ def col(name: str) -> Expression:
     return Expression("field", name)
 
 
+def lit(value: Any) -> Expression:
+    """Return a constant as an expression. It is needed where a text would name a field, as in `sw.coalesce`.
+
+    Raises: GraphError for a function, an aggregate or a whole column of a table.
+    """
+    return _as_result(value, "sw.lit()")
+
+
+def coalesce(*values: Any) -> Expression:
+    """Return the first value that is not missing: `sw.coalesce("mobile", "phone", sw.lit("unknown"))`.
+
+    As in Polars, a text is the name of a field here, and the values may be given as one list. Later values are not
+    calculated for a row that has an earlier one. Numbers get one type, as in `sw.when`.
+
+    Raises: GraphError without a value.
+    """
+    return Expression("coalesce", *_fields_or_results(values, "sw.coalesce()"))
+
+
+def when(*conditions: Expression | str | bool, **equal: Any) -> When:
+    """Begin an if and else: `sw.when(sw.col("qty") > 5).then("big").otherwise("small")`.
+
+    Add more branches with `.when(…).then(…)`. The first true condition counts, and a missing one is not true. Without
+    `otherwise`, the other rows get a missing value. Several conditions must all hold; a text is the name of a field,
+    and `shop="north"` means `sw.col("shop") == "north"`.
+
+    Unlike in Polars, a text in `then` or `otherwise` is a constant. A branch that is not taken is not calculated, so it
+    refuses no row: `sw.when(sw.col("qty") != 0).then(sw.col("total") / sw.col("qty"))`.
+
+    A whole number becomes a float or a Decimal if another branch has one. A single row cannot show the type of a field
+    that is missing in it, so write 0.0 rather than 0 beside floats that may be missing.
+
+    Raises: GraphError without a condition, or for a function.
+    """
+    tests = _fields_or_results((*conditions, *(col(name) == value for name, value in equal.items())), "sw.when()")
+    return When(reduce(_binary("&"), tests))
+
+
+class When(Unfinished):
+    """A condition of `sw.when` that waits for its `then`."""
+
+    def __init__(self, *operands: Expression) -> None:
+        self._operands = operands
+
+    def then(self, value: Any) -> Expression:
+        """Return the expression that has `value`, a constant or an expression, where the condition is true."""
+        return Expression("when", *self._operands, _as_result(value, "then()"))
+
+    def _advice(self) -> str:
+        return f"when({self._operands[-1]}) has no value yet; add .then(…)"
+
+
 def warn_if_formatted(value: object) -> None:
     """Warn if a constant or a name is a text such as f"{sw.col('page')}-x", which is the same for all items."""
     if isinstance(value, str) and (found := _FORMATTED.search(value)):
@@ -119,13 +163,15 @@ def _binary(symbol: str, *, reflected: bool = False) -> Callable[[Expression, ob
     """Return the method for an operator, such as `__add__`; with `reflected`, such as `__radd__`."""
 
     def method(self: Expression, other: Any) -> Expression:
+        if isinstance(other, Expression) and other._is_constant and not other._settings:
+            other = other.operands[0]
         if not isinstance(other, Expression):
             if is_missing(other):
-                raise GraphError(f"{self} {symbol} {show(other)} is always missing; write {_bracketed(self)}.is_null()")
+                raise GraphError(f"{self} {symbol} {show(other)} is always missing; write {bracketed(self)}.is_null()")
             if isinstance(other, list | set | frozenset) and symbol in ("==", "!="):
-                raise GraphError(f"{self} {symbol} … has several values; write {_bracketed(self)}.is_in(…)")
+                raise GraphError(f"{self} {symbol} … has several values; write {bracketed(self)}.is_in(…)")
             other = _as_expression(other, self)
-        elif symbol in _MIRRORED and self._settings and not self.fields and other.fields:
+        elif symbol in _MIRRORED and (self._settings or self._is_constant) and not self.fields and other.fields:
             # Only a constant on the right takes the type of its column. Python puts `5 < col` that way too.
             return Expression(_MIRRORED[symbol], other, self)
         return Expression(symbol, *((other, self) if reflected else (self, other)))
@@ -137,13 +183,16 @@ def _binary(symbol: str, *, reflected: bool = False) -> Callable[[Expression, ob
 class Expression:
     """A calculation with the fields of an item. `sw.col` begins one, and calling it with an item gives its value."""
 
-    __array_ufunc__ = None  # so that a NumPy number on the left leaves the operator to this class
     _meaning: Function | None = None
     """Of a field that is a cell of a CSV file: gives the value for a text or None. See `cells.py`."""
 
-    def __init__(self, symbol: str, *operands: Any) -> None:
+    def __init__(self, symbol: builtins.str, *operands: Any) -> None:
         self.symbol, self.operands = symbol, operands
-        parts = [each for each in operands if isinstance(each, Expression)]
+        self._is_field, self._is_constant = symbol == "field", symbol == "value"
+        self._is_tuple, self._is_setting = symbol == "tuple", symbol == "setting"
+        self._has_choices = symbol == "is_in"
+        self._inputs = parts = tuple(each for each in operands if isinstance(each, Expression))
+        """The operands that are expressions."""
         self._settings: tuple[Declaration, ...] = (
             operands if symbol == "setting" else tuple(each for part in parts for each in part._settings)
         )
@@ -186,12 +235,13 @@ class Expression:
     def __round__(self, digits: int = 0) -> Expression:
         return self.round(digits)
 
-    def __getitem__(self, name: str) -> Expression:
+    def __getitem__(self, name: builtins.str) -> Expression:
         """Return a nested field. It is missing if the outer value is."""
         refuse_aggregate(self, name)
         if not isinstance(name, str):
             raise GraphError(
-                f'{_bracketed(self)}[…] needs the name of a nested field, such as "city", not {show(name, 80)}'
+                f'{bracketed(self)}[…] needs the name of a nested field, such as "city", not {show(name, 80)}; '
+                f"for a part of a text write .str.slice(…), and of a list .list.get(…)"
             )
         return Expression("part", self, name)
 
@@ -205,7 +255,7 @@ class Expression:
         if not any(to is each for each in TYPES):
             refuse_aggregate(self, to)
             names = ", ".join(each.__name__ for each in TYPES)
-            raise GraphError(f"{_bracketed(self)}.cast() needs one of the types {names}, not {show(to, 80)}")
+            raise GraphError(f"{bracketed(self)}.cast() needs one of the types {names}, not {show(to, 80)}")
         return Expression("cast", self, to.__name__)
 
     def fill_null(self, value: Any) -> Expression:
@@ -217,7 +267,7 @@ class Expression:
         """
         refuse_aggregate(self, value)
         if not isinstance(value, Expression) and (is_missing(value) or callable(value)):
-            raise GraphError(f"{_bracketed(self)}.fill_null() needs a value or an expression, not {show(value, 80)}")
+            raise GraphError(f"{bracketed(self)}.fill_null() needs a value or an expression, not {show(value, 80)}")
         return Expression("fill_null", self, _as_expression(value, self))
 
     def round(self, digits: int = 0) -> Expression:
@@ -228,7 +278,7 @@ class Expression:
         if type(digits) is not int or abs(digits) > _MAX_DIGITS:
             refuse_aggregate(self, digits)
             raise GraphError(
-                f"{_bracketed(self)}.round() needs a whole number of digits from -{_MAX_DIGITS} to {_MAX_DIGITS}, "
+                f"{bracketed(self)}.round() needs a whole number of digits from -{_MAX_DIGITS} to {_MAX_DIGITS}, "
                 f"not {show(digits, 80)}"
             )
         return Expression("round", self, digits)
@@ -238,7 +288,7 @@ class Expression:
 
         Raises: GraphError for a single text, or unhashable values.
         """
-        if isinstance(values, Expression) and values.symbol == "setting":
+        if isinstance(values, Expression) and values._is_setting:
             return Expression("is_in", self, values)
         refuse_aggregate(self, values)
         try:
@@ -247,37 +297,147 @@ class Expression:
             listed = None
         if listed is None:
             raise GraphError(
-                f'{_bracketed(self)}.is_in() needs plain values, such as ["a", "b"], not {show(values, 80)}'
+                f'{bracketed(self)}.is_in() needs plain values, such as ["a", "b"], not {show(values, 80)}'
             )
         if any(isinstance(each, Expression) for each in listed):
             raise GraphError(
-                f"{_bracketed(self)}.is_in() takes no expressions in its list; compare with == and |, or make the "
+                f"{bracketed(self)}.is_in() takes no expressions in its list; compare with == and |, or make the "
                 f'whole list a setting, as in sw.setting("sensors", ["a", "b"])'
             )
         check_constant(self, listed)
         if any(map(is_missing, listed)):
-            raise GraphError(f"{_bracketed(self)}.is_in() finds no missing values; add | {_bracketed(self)}.is_null()")
+            raise GraphError(f"{bracketed(self)}.is_in() finds no missing values; add | {bracketed(self)}.is_null()")
         return Expression("is_in", self, listed)
 
     def is_null(self) -> Expression:
         """Return whether the value is missing: None, NaN or NaT."""
         return Expression("is_null", self)
 
+    def is_not_null(self) -> Expression:
+        """Return whether there is a value."""
+        return ~self.is_null()
+
+    def is_between(
+        self, lower_bound: Any, upper_bound: Any, closed: Literal["both", "left", "right", "none"] = "both"
+    ) -> Expression:
+        """Return whether the value lies between two bounds. `closed` says which of them count as inside.
+
+        This is two comparisons with `&`, so a text is a constant. Raises: GraphError for another `closed`.
+        """
+        if closed not in ("both", "left", "right", "none"):
+            words = '"both", "left", "right" or "none"'
+            raise GraphError(f"{bracketed(self)}.is_between(): closed must be {words}, not {show(closed, 80)}")
+        above = _binary(">=" if closed in ("both", "left") else ">")
+        below = _binary("<=" if closed in ("both", "right") else "<")
+        return above(self, lower_bound) & below(self, upper_bound)
+
+    def clip(self, lower_bound: Any = None, upper_bound: Any = None) -> Expression:
+        """Return the nearest bound for a number or time outside the bounds. A missing bound is no limit.
+
+        A text is the name of a field. Numbers get one type, as in `sw.when`.
+        """
+        return Expression("clip", self, *_fields_or_results((lower_bound, upper_bound), f"{bracketed(self)}.clip()"))
+
+    def abs(self) -> Expression:
+        """Return the number without its sign."""
+        return abs(self)
+
+    def pow(self, exponent: float | Expression) -> Expression:
+        """Return `self ** exponent`."""
+        return _binary("**")(self, exponent)
+
+    def floor(self) -> Expression:
+        """Round down. A float stays a float."""
+        return self._method("floor")
+
+    def ceil(self) -> Expression:
+        """Round up. A float stays a float."""
+        return self._method("ceil")
+
+    def sqrt(self) -> Expression:
+        """Return the square root. That of a negative number is missing."""
+        return self._method("sqrt")
+
+    def exp(self) -> Expression:
+        """Return e to the power of the number."""
+        return self._method("exp")
+
+    def log(self, base: float | Expression = math.e) -> Expression:
+        """Return the logarithm. That of 0 is minus infinity, and that of a negative number is missing."""
+        return self._method("log", base)
+
+    def log10(self) -> Expression:
+        """Return the logarithm to the base 10."""
+        return self._method("log10")
+
+    def log1p(self) -> Expression:
+        """Return the natural logarithm of 1 plus the number."""
+        return self._method("log1p")
+
+    __floor__, __ceil__ = floor, ceil
+
+    def when(self, *conditions: Expression | builtins.str | bool, **equal: Any) -> When:
+        """Begin the next branch of a `sw.when`. Raises: GraphError unless this follows `then`."""
+        return When(*self._open_branches("when"), *when(*conditions, **equal)._operands)
+
+    def otherwise(self, value: Any) -> Expression:
+        """End a `sw.when` with the value for all other rows. Raises: GraphError unless this follows `then`."""
+        return Expression("when", *self._open_branches("otherwise"), _as_result(value, "otherwise()"))
+
+    def _open_branches(self, method: builtins.str) -> tuple[Expression, ...]:
+        if self.symbol != "when" or len(self.operands) % 2:
+            raise GraphError(f"{bracketed(self)}.{method}() must follow .then(…), as in {IF_ELSE}")
+        return self.operands
+
+    @property
+    def str(self) -> TextMethods:
+        """The methods of texts, as in `sw.col("shop").str.to_lowercase()`."""
+        return TextMethods(self, "str")
+
+    @property
+    def dt(self) -> TimeMethods:
+        """The methods of dates and times, as in `sw.col("at").dt.hour()`."""
+        return TimeMethods(self, "dt")
+
+    @property
+    def list(self) -> ListMethods:
+        """The methods of lists, as in `sw.col("page").str.split("/").list.last()`."""
+        return ListMethods(self, "list")
+
+    def _method(self, name: builtins.str, *arguments: Any) -> Expression:
+        """Return the expression for a method of the table. Raises: GraphError for an argument that cannot work."""
+        wrapped = (_as_expression(each, self) for each in arguments)
+        expression = Expression(name, self, *(each.operands[0] if each._is_constant else each for each in wrapped))
+        if problem := argument_problem(expression):
+            raise GraphError(f"{bracketed(self)}.{name}(): {problem}")
+        return expression
+
+    def __array_ufunc__(self, ufunc: Any, method: builtins.str, *inputs: Any, **options: Any) -> Any:
+        return from_ufunc(self, ufunc.__name__, inputs, is_plain_call=method == "__call__" and not options)
+
+    def __array_function__(self, function: Any, *_call: Any) -> NoReturn:
+        raise numpy_error(function.__name__, Expression)
+
     def __bool__(self) -> NoReturn:
         if self._settings and not self.fields:
             raise self._no_value_error()
         raise GraphError(
             f"{self} is true or false only for an item; write (a) & (b) for `and`, (a) | (b) for `or`, ~(a) for `not` "
-            f"and a.is_in(…) for `in`, with each comparison in brackets"
+            f"and a.is_in(…) for `in`, with each comparison in brackets; for `if` write "
+            f"sw.when(a).then(…).otherwise(…), and for min and max a.clip(…)"
         )
 
     if not TYPE_CHECKING:  # type checkers would accept every name
 
-        def __getattr__(self, name: str) -> NoReturn:
-            hint = _HINT_BY_FOREIGN_METHOD.get(
-                name, hint_for(name) or f"it has only {', '.join(_METHODS)}; for anything else, write a function"
-            )
-            raise AttributeError(f"an expression has no {name!r}; {hint}", name=name)
+        def __getattr__(self, name: builtins.str) -> NoReturn:
+            hint = "" if name.startswith("_") else f"; {advice_for(name, Expression)}"
+            raise AttributeError(f"an expression has no {name!r}{hint}", name=name)
+
+        def __contains__(self, _part: object) -> NoReturn:
+            raise TypeError(f"`in` cannot look into an expression; write {bracketed(self)}.str.contains(…)")
+
+        def __float__(self) -> NoReturn:
+            raise TypeError(f"{self} is a number only for an item; write a method such as .cast(float) or .log()")
 
     def __call__(self, item: Any) -> Any:
         """Return the value for an item."""
@@ -286,41 +446,31 @@ class Expression:
     def __reduce__(self) -> tuple[Any, ...]:
         return Expression, (self.symbol, *self.operands)
 
-    def __repr__(self) -> str:
-        match self.symbol, self.operands:
-            case "field", (name,):
-                return f"col({name!r})"
-            case "value", (value,):
-                return show(value)
-            case "value", (_, origin):  # not its value, so that checkpoints and warnings know it after a change
-                return repr(origin)
-            case "setting", (declaration,):
-                return f"setting({declaration.name!r})"
-            case "tuple", parts:
-                return f"[{', '.join(map(repr, parts))}]"
-            case "is_in", (inner, Expression() as setting):
-                return f"{_bracketed(inner)}.is_in({setting})"
-            case "is_in", (inner, values):
-                return f"{_bracketed(inner)}.is_in({show(sorted(values, key=repr))})"
-            case "is_null", (inner,):
-                return f"{_bracketed(inner)}.is_null()"
-            case "cast" | "fill_null" | "round", (inner, argument):
-                return f"{_bracketed(inner)}.{self.symbol}({argument})"
-            case "part", (inner, name):
-                return f"{_bracketed(inner)}[{name!r}]"
-            case "abs", (inner,):
-                return f"abs({inner})"
-            case symbol, (inner,):
-                return f"{'-' if symbol == 'negative' else symbol}{_bracketed(inner)}"
-        return f" {self.symbol} ".join(map(_bracketed, self.operands))
+    def __repr__(self) -> builtins.str:
+        return self._operation.show(self)
 
     @property
-    def fields(self) -> tuple[str, ...]:
+    def _operation(self) -> Operation:
+        """Its row in the table of operations."""
+        return OPERATIONS[self.symbol]
+
+    @cached_property
+    def _gives(self) -> builtins.str:
+        """The type of its values, in the words of `Operation.gives`."""
+        gives = self._operation.gives
+        return gives if isinstance(gives, str) else gives(self)
+
+    @property
+    def _members(self) -> tuple[Expression, ...]:
+        """The parts of a list of names, as in `key=["a", "b"]`; for any other expression, itself."""
+        return self.operands if self._is_tuple else (self,)
+
+    @property
+    def fields(self) -> tuple[builtins.str, ...]:
         """The names of the fields that it reads, each once."""
-        if self.symbol == "field":
+        if self._is_field:
             return self.operands
-        parts = [each for each in self.operands if isinstance(each, Expression)]
-        return tuple(dict.fromkeys(name for part in parts for name in part.fields))
+        return tuple(dict.fromkeys(name for part in self._inputs for name in part.fields))
 
     @cached_property
     def function(self) -> Function:
@@ -360,20 +510,33 @@ class Expression:
     @property
     def _without_value(self) -> Expression:
         """For a constant that has come from settings, the expression that it stands for; else this one."""
-        origin: Expression = self.operands[1] if self.symbol == "value" and self._settings else self
+        origin: Expression = self.operands[1] if self._is_constant and self._settings else self
         return origin
 
     def _no_value_error(self) -> GraphError:
         return GraphError(f"setting({self._settings[0].name!r}) has no value here; {WHERE_SETTINGS_WORK}")
 
 
-def _bracketed(expression: Expression) -> str:
-    """Return the text of an expression for use inside another: in brackets if it is an operator."""
-    is_operator = expression._without_value.symbol not in ("field", "value", "setting", "part", "abs", *_METHODS)
-    return f"({expression})" if is_operator else repr(expression)
+def _fields_or_results(values: tuple[Any, ...], owner: str) -> list[Expression]:
+    """Return the expressions for some arguments, or for one list of them. A text names a field. Raises: GraphError."""
+    if values and isinstance(values[0], list | tuple):
+        values = (*values[0], *values[1:])
+    if not values:
+        raise GraphError(f'{owner} needs at least one expression, such as sw.col("qty")')
+    return [col(each) if isinstance(each, str) else _as_result(each, owner) for each in values]
 
 
-def _as_expression(value: Any, beside: Expression) -> Expression:
+def _as_result(value: Any, owner: str) -> Expression:
+    """Return an expression as it is, and wrap a constant, which may be missing. Raises: GraphError."""
+    if isinstance(value, Expression):
+        return value
+    refuse_aggregate(owner, value)
+    if callable(value) or getattr(value, "ndim", 0) or type(value).__module__.startswith(("polars", "pyarrow")):
+        raise GraphError(f"{owner} needs a value or an expression of sw.col, not a {type(value).__name__}")
+    return _as_expression(None if is_missing(value) else value, owner)
+
+
+def _as_expression(value: Any, beside: object) -> Expression:
     """Wrap an operand of `beside` in an Expression. A NumPy bool or number becomes Python's own. Raises: GraphError."""
     if isinstance(value, Expression):
         return value

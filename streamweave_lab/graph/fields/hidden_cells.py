@@ -13,8 +13,9 @@ from functools import partial
 from typing import Any
 
 from streamweave_lab.graph.fields.expressions import Expression
-from streamweave_lab.graph.fields.operand_uses import constants_in, use_of_operands
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.operations.operand_uses import constants_in, uses_of_inputs
+from streamweave_lab.graph.operations.table import Trait
 from streamweave_lab.graph.values.node_warnings import warn_once
 from streamweave_lab.showing import show
 
@@ -66,10 +67,10 @@ class HiddenCells:
 
 def uses_of_cells(expression: Expression, use: Use) -> Iterator[tuple[str, Use]]:
     """Yield each field of an expression with its use, but for those that an operator rightly takes as text."""
-    if expression.symbol == "field":
+    if expression._is_field:
         yield expression.operands[0], use
-    joins_texts = expression.symbol == "+" and not constants_in(expression)
-    takes_texts = joins_texts or expression.symbol in ("cast", "fill_null")
-    for part in expression.operands:
-        if isinstance(part, Expression) and not (part.symbol == "field" and takes_texts):
-            yield from uses_of_cells(part, use_of_operands(expression, use))
+    traits = expression._operation.traits
+    takes_texts = Trait.READS_TEXT in traits or (Trait.JOINS_TEXTS in traits and not constants_in(expression))
+    for part, its_use in uses_of_inputs(expression, use):
+        if not (part._is_field and takes_texts):
+            yield from uses_of_cells(part, its_use)

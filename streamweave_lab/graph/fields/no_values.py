@@ -27,13 +27,30 @@ _OPERATORS = "add sub mul truediv floordiv mod pow and or".split()  # noqa: SIM9
 _REFUSED_METHODS = (
     *(f"__{side}{name}__" for name in _OPERATORS for side in ("", "r")),
     *("__lt__", "__le__", "__gt__", "__ge__", "__neg__", "__abs__", "__invert__", "__round__"),
-    *("cast", "fill_null", "is_in", "is_null", "round"),
+    *("cast", "fill_null", "is_in", "is_null", "round", "is_not_null", "is_between", "clip"),
+    *("abs", "pow", "floor", "ceil", "sqrt", "exp", "log", "log10", "log1p"),
 )
 """The operators and methods of an expression, which users may also try on an aggregate."""
 
 
 class NoValue(ABC):  # noqa: B024 - classes are only registered with it
     """A part of a graph, which is never the value of a field."""
+
+
+class Unfinished:
+    """The beginning of an expression, such as `sw.col("at").dt`, or `sw.when(…)` without its `then`."""
+
+    def _advice(self) -> str:
+        """Return what it lacks."""
+        raise NotImplementedError
+
+    def _refuse(self, *_operands: object) -> NoReturn:
+        raise GraphError(self._advice())
+
+    if not TYPE_CHECKING:  # type checkers would accept every name
+
+        def __getattr__(self, name: str) -> NoReturn:
+            raise AttributeError(name if name.startswith("_") else self._advice())
 
 
 class Aggregate:
@@ -52,6 +69,9 @@ class Aggregate:
 if not TYPE_CHECKING:  # these only explain mistakes, which type checkers should still find
     for _name in _REFUSED_METHODS:
         setattr(Aggregate, _name, Aggregate._refuse)
+    for _name in (*_REFUSED_METHODS, "__eq__", "__ne__"):
+        if _name.startswith("__"):
+            setattr(Unfinished, _name, Unfinished._refuse)
 
 
 class Compared(Aggregate):
@@ -68,8 +88,10 @@ class Compared(Aggregate):
 
 
 def refuse_aggregate(owner: object, value: object) -> None:
-    """Raise GraphError if a value is or holds an aggregate, or a function that makes one."""
+    """Raise GraphError if a value is or holds an aggregate, a function that makes one, or half an expression."""
     for each in _with_members(value):
+        if isinstance(each, Unfinished):
+            raise GraphError(f"{owner}: {each._advice()}")
         if isinstance(each, Aggregate):
             raise GraphError(f"{owner}: {_advice(each._as_written())}")
         if isinstance(each, FunctionType) and each in AGGREGATE_MAKERS:

@@ -1,8 +1,8 @@
 """Turn a `sw.col` expression into a function of one item. `columns/evaluation.py` does the same for whole columns.
 
 An Expression is a tree with a `symbol` and `operands`: `sw.col("a") > 1` has the symbol ">", and the operands "field" a
-and "value" 1. `function_of` builds a closure for each node of the tree. As in SQL, None stands for a missing value, and
-an operator with a missing operand gives None.
+and "value" 1. `function_of` builds a closure for each node of the tree, with the function that the table of
+operations names. As in SQL, None stands for a missing value, and an operator with a missing operand gives None.
 
 The closures run for each item, so they handle Python's own numbers inline, with few calls. All other values go to the
 slower functions of `graph.values`, which have SQL's rules for mixed types. Throughout, `owner` is the text of the
@@ -18,7 +18,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.graph.fields.fields import field_reader
-from streamweave_lab.graph.values.calculating import bits_of, calculated, rounded
+from streamweave_lab.graph.values.calculating import bits_of, calculated
 from streamweave_lab.graph.values.casting import cast_value
 from streamweave_lab.graph.values.comparing import (
     compared,
@@ -40,15 +40,6 @@ if TYPE_CHECKING:
 Function = Callable[[Any], Any]
 Operator = Callable[[Any, Any], Any]
 
-COMPARISONS: dict[str, Operator] = {
-    "==": operator.eq, "!=": operator.ne, "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge,
-}  # fmt: skip
-ARITHMETIC: dict[str, Operator] = {
-    "+": operator.add, "-": operator.sub, "*": operator.mul, "/": operator.truediv, "//": operator.floordiv,
-    "%": operator.mod, "**": operator.pow,
-}  # fmt: skip
-BITS: dict[str, Operator] = {"&": operator.and_, "|": operator.or_}
-
 _NUMBERS = (float, int)
 _TEXT_REMEDY = f"; one side is text, so change the constant, or {GIVE_TYPES}; .cast(datetime) reads ISO times"
 
@@ -58,40 +49,60 @@ def function_of(expression: Expression, *, settle: bool = True) -> Function:
 
     With `settle`, a time in the hour that the clocks repeat gets a fixed offset, so that the result can be a key.
     """
-    symbol, operands = expression.symbol, expression.operands
-    if symbol == "field":
-        return _field(expression, settle=settle)
-    if symbol == "value":
-        constant = disambiguate_time(operands[0]) if settle else operands[0]
-        return lambda _item: constant
-    if symbol == "tuple":
-        parts = [function_of(each) for each in operands]
-        return lambda item: tuple([part(item) for part in parts])
-    if symbol == "fill_null":
-        first, second = (function_of(each, settle=settle) for each in operands)
-        return lambda item: second(item) if (value := first(item)) is None else value
-    if symbol in BITS:
-        return _logic(expression) if is_condition(expression) else _bits_or_logic(expression)
-    if symbol in COMPARISONS:
-        return _comparison(expression)
-    if symbol in ARITHMETIC:
-        return _calculation(expression)
-    # All other symbols have one operand, which `read` evaluates. "part" is a nested field: sw.col("place")["city"].
-    if symbol == "part" and operands[0].symbol == "field":
-        outer_name = operands[0].operands[0]  # "place" in the example; `is_nested` below marks "city"
-        read = field_reader(outer_name, settle=False, is_outer=True)
+    return expression._operation.on_rows(expression, settle)
+
+
+def constant(expression: Expression, settle: bool) -> Function:
+    """Return the function that gives the same value for each item."""
+    value = disambiguate_time(expression.operands[0]) if settle else expression.operands[0]
+    return lambda _item: value
+
+
+def unbound(expression: Expression, _settle: bool) -> Function:
+    """Refuse a setting that has no value yet. Raises: GraphError."""
+    raise expression._no_value_error()
+
+
+def members(expression: Expression, _settle: bool) -> Function:
+    """Return the function that gives a tuple of the operands."""
+    parts = [function_of(each) for each in expression.operands]
+    return lambda item: tuple([part(item) for part in parts])
+
+
+def nested(expression: Expression, settle: bool) -> Function:
+    """Return the function for a nested field, such as `sw.col("place")["city"]`."""
+    outer, name = expression.operands
+    if outer._is_field:
+        read = field_reader(outer.operands[0], settle=False, is_outer=True)
     else:
-        read = function_of(operands[0], settle=False)
-    if symbol == "is_null":
-        return lambda item: read(item) is None
-    if symbol == "part":
-        part = field_reader(operands[1], settle=settle, is_nested=True)
-        return lambda item: None if (value := read(item)) is None else part(value)
-    apply = of_one_value(expression)
-    return lambda item: None if (value := read(item)) is None else apply(value)
+        read = function_of(outer, settle=False)
+    part = field_reader(name, settle=settle, is_nested=True)
+    return lambda item: None if (value := read(item)) is None else part(value)
 
 
-def _field(expression: Expression, *, settle: bool) -> Function:
+def is_null(expression: Expression, _settle: bool) -> Function:
+    """Return the function that says whether the operand is missing."""
+    read = function_of(expression.operands[0], settle=False)
+    return lambda item: read(item) is None
+
+
+def unary(of_value: Callable[[Expression], Function]) -> Callable[[Expression, bool], Function]:
+    """Return the work on rows of an operator with one operand. `of_value` makes its function of a value."""
+
+    def on_rows(expression: Expression, _settle: bool) -> Function:
+        read, apply = function_of(expression.operands[0], settle=False), of_value(expression)
+        return lambda item: None if (value := read(item)) is None else apply(value)
+
+    return on_rows
+
+
+def and_or(expression: Expression, _settle: bool) -> Function:
+    """Return `&` or `|` as a function of an item. Beside a condition, the other side is taken for one too."""
+    return _logic(expression) if is_condition(expression) else _bits_or_logic(expression)
+
+
+def field(expression: Expression, settle: bool) -> Function:
+    """Return the function that reads a field."""
     read, meaning = field_reader(expression.operands[0], settle=settle), expression._meaning
     if meaning is None:
         return read
@@ -108,45 +119,42 @@ def condition_of(expression: Expression) -> Function:
 
 def is_condition(expression: Expression) -> bool:
     """Return whether an expression gives truth values, whatever the items are."""
-    symbol, operands = expression.symbol, expression.operands
-    if symbol in BITS:  # beside a condition, the other side is taken for one too
-        return any(map(is_condition, operands))
-    if symbol == "value":
-        return type(operands[0]) is bool
-    return symbol in COMPARISONS or symbol in ("~", "is_in", "is_null") or _is_cast(expression, "bool")
+    return expression._gives == "bool"
 
 
 def is_meant_as_text(expression: Expression) -> bool:
-    """Return whether an expression says, by `cast(str)`, that text is meant."""
-    operands = (each for each in expression.operands if isinstance(each, type(expression)))
-    return _is_cast(expression, "str") or any(map(is_meant_as_text, operands))
+    """Return whether an expression says that text is meant, by `cast(str)` or by a method that gives text."""
+    is_said = expression._operation.says_its_type
+    return (is_said and expression._gives == "str") or any(map(is_meant_as_text, expression._inputs))
 
 
-def of_one_value(expression: Expression) -> Function:
-    """Return the function that applies an operator with one operand, such as `cast` or `~`, to a value.
+def cast(expression: Expression) -> Function:
+    """Return `cast` as a function of a value that is not missing."""
+    return partial(_cast, repr(expression), expression.operands[1])
 
-    The value must not be missing.
-    """
-    owner = repr(expression)
-    argument = expression.operands[-1]  # the type of `cast`, or the digits of `round`
-    if expression.symbol == "cast":
-        return partial(_cast, owner, argument)
-    if expression.symbol == "~":
-        return operator.not_ if is_condition(expression.operands[0]) else partial(_opposite, owner)
-    functions: dict[str, Function] = {
-        "negative": operator.neg,
-        "abs": abs,
-        "round": lambda value: rounded(value, argument),
-    }
-    # `_is_member` tests whether a value is among the constants.
-    apply = expression._is_member if expression.symbol == "is_in" else functions[expression.symbol]
 
+def opposite(expression: Expression) -> Function:
+    """Return `~` as such a function."""
+    return operator.not_ if is_condition(expression.operands[0]) else partial(_opposite, repr(expression))
+
+
+def membership(expression: Expression) -> Function:
+    """Return `is_in` as such a function."""
+    # One of the constants is enough to show whether they are text.
+    return _checked(repr(expression), expression._is_member, next(iter(expression._choices), None))
+
+
+def of_number(expression: Expression) -> Function:
+    """Return `-`, `abs` or `round` as such a function."""
+    apply, arguments = expression._operation.python, expression.operands[1:]
+    return _checked(repr(expression), (lambda value: apply(value, *arguments)) if arguments else apply, None)
+
+
+def _checked(owner: str, apply: Function, other: Any) -> Function:
     def checked(value: Any) -> Any:
         try:
             return apply(value)
         except TypeError as error:
-            # One of the constants is enough to show whether they are text.
-            other = next(iter(expression._choices), None) if expression.symbol == "is_in" else None
             raise _type_error(owner, value, other, error) from None
 
     return checked
@@ -155,7 +163,7 @@ def of_one_value(expression: Expression) -> Function:
 def of_two_values(expression: Expression) -> Operator:
     """Return the function that applies a comparison or a calculation to two values that are not missing."""
     owner = repr(expression)
-    apply = _comparing(expression) if expression.symbol in COMPARISONS else _calculating(expression)
+    apply = _comparing(expression) if is_condition(expression) else _calculating(expression)
 
     def checked(one: Any, other: Any) -> Any:
         try:
@@ -167,10 +175,6 @@ def of_two_values(expression: Expression) -> Operator:
             raise
 
     return checked
-
-
-def _is_cast(expression: Expression, to: str) -> bool:
-    return expression.symbol == "cast" and expression.operands[1] == to
 
 
 def _cast(owner: str, to: str, value: Any) -> Any:
@@ -198,7 +202,7 @@ def _logic(expression: Expression) -> Function:
     it, the right side is not evaluated.
     """
     left, right = map(condition_of, expression.operands)
-    decisive = expression.symbol == "|"
+    decisive = expression._operation.python is operator.or_
 
     def logic(item: Any) -> bool | None:
         if (one := left(item)) is not None and bool(one) is decisive:
@@ -217,9 +221,9 @@ def _bits_or_logic(expression: Expression) -> Function:
     """
     left, right = map(function_of, expression.operands)
     owner = repr(expression)
-    apply = BITS[expression.symbol]
-    decisive = expression.symbol == "|"
-    has_constant = any(each.symbol == "value" for each in expression.operands)
+    apply = expression._operation.python
+    decisive = expression._operation.python is operator.or_
+    has_constant = any(each._is_constant for each in expression.operands)
 
     def calculate(item: Any) -> Any:
         values = [value for value in (left(item), right(item)) if value is not None]
@@ -245,11 +249,11 @@ def _bits_or_logic(expression: Expression) -> Function:
 def _comparing(expression: Expression) -> Operator:
     """Return the slow path of a comparison: a function of two values, with the rules for texts and constants."""
     owner = repr(expression)
-    compare = COMPARISONS[expression.symbol]
+    compare = expression._operation.python
     right_operand = expression.operands[1]
     is_text = is_meant_as_text(expression)
     # `comparer` converts the constant to the type of each value if it can, such as ISO text to a time.
-    with_constant = comparer(owner, compare, right_operand.operands[0]) if right_operand.symbol == "value" else None
+    with_constant = comparer(owner, compare, right_operand.operands[0]) if right_operand._is_constant else None
 
     def apply(one: Any, other: Any) -> Any:
         if type(one) is str and type(other) is str:
@@ -263,10 +267,10 @@ def _comparing(expression: Expression) -> Operator:
     return apply
 
 
-def _comparison(expression: Expression) -> Function:
+def comparison(expression: Expression, _settle: bool) -> Function:
     """Return a comparison as a function of an item."""
     left, right = (function_of(each, settle=False) for each in expression.operands)
-    compare = COMPARISONS[expression.symbol]
+    compare = expression._operation.python
     slow_path = of_two_values(expression)
     right_operand = expression.operands[1]
 
@@ -276,7 +280,7 @@ def _comparison(expression: Expression) -> Function:
             return compare(one, other)
         return None if one is None or other is None else slow_path(one, other)
 
-    if right_operand.symbol != "value":
+    if not right_operand._is_constant:
         return of_two
     constant = right_operand.operands[0]
     plain = _plainly_compared(compare, constant)
@@ -305,8 +309,8 @@ def _plainly_compared(compare: Operator, constant: Any) -> tuple[type, ...]:
 
 def _calculating(expression: Expression) -> Operator:
     """Return the slow path of a calculation: a function of two values, with the rules for texts and decimals."""
-    owner, apply = repr(expression), ARITHMETIC[expression.symbol]
-    left_is_constant, right_is_constant = (each.symbol == "value" for each in expression.operands)
+    owner, apply = repr(expression), expression._operation.python
+    left_is_constant, right_is_constant = (each._is_constant for each in expression.operands)
     warns_of_texts = not is_meant_as_text(expression)
 
     def calculate(one: Any, other: Any) -> Any:
@@ -329,10 +333,10 @@ def _calculating(expression: Expression) -> Operator:
     return calculate
 
 
-def _calculation(expression: Expression) -> Function:
+def calculation(expression: Expression, _settle: bool) -> Function:
     """Return a calculation as a function of an item."""
     left, right = (function_of(each, settle=False) for each in expression.operands)
-    apply, slow_path = ARITHMETIC[expression.symbol], of_two_values(expression)
+    apply, slow_path = expression._operation.python, of_two_values(expression)
 
     def calculate(item: Any) -> Any:
         one, other = left(item), right(item)

@@ -98,9 +98,8 @@ def names_of(f: object) -> tuple[str, ...] | None:
     expression = expression_of(f)
     if expression is None:
         return None
-    # An expression is a tree of a `symbol` and `operands`. The first operand of a "field" is its name.
-    parts = expression.operands if expression.symbol == "tuple" else (expression,)
-    return tuple(part.operands[0] for part in parts) if all(part.symbol == "field" for part in parts) else None
+    parts = expression._members
+    return tuple(part.operands[0] for part in parts) if all(part._is_field for part in parts) else None
 
 
 def may_be_mistaken_text(f: object) -> bool:

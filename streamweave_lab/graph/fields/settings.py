@@ -24,6 +24,7 @@ from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.graph.fields.declarations import CONSTANT_TYPES, LISTS, Declaration, declared, why_no_constant
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.graph.operations.methods import argument_problem
 from streamweave_lab.graph.values.node_warnings import current_node_warnings
 from streamweave_lab.showing import show
 
@@ -150,13 +151,16 @@ def bound(expression: Expression, values: Values) -> Expression:
     if not expression._settings:
         return expression
     expression = expression._without_value
-    if expression.symbol == "setting":
+    if expression._is_setting:
         return _constant(expression, values)
-    if expression.symbol == "is_in" and isinstance(expression.operands[1], Expression):
+    if expression._has_choices and isinstance(expression.operands[1], Expression):
         operands = [bound(expression.operands[0], values), _choices(expression.operands[1], values)]
     else:
         operands = [bound(each, values) if isinstance(each, Expression) else each for each in expression.operands]
     with_values = Expression(expression.symbol, *operands)
+    if problem := argument_problem(with_values):
+        name = expression._settings[-1].name
+        raise ConfigError("settings", (FieldProblem(f"{name}: does not fit {expression}: {problem}", name),))
     return with_values if expression.fields else _calculated(expression, with_values, values)
 
 

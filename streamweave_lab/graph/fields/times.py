@@ -7,6 +7,7 @@ expression for a list of names has the symbol "tuple".
 The function that is made here carries up to three attributes for the engine:
 
 - `named_time`: the expression and the zone, if `time=` names fields. With them, times can be computed from columns.
+  A SetTime with `date_format=` calls it `formatted_time`, because the values of its fields are no times yet.
 - `changing_zone`: the zone, if its offset changes, as for summer time.
 - `event_times_at_once`: a faster version for a whole list of items.
 """
@@ -25,6 +26,7 @@ from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import function_of
 from streamweave_lab.graph.fields.picking import Names, expression_of, picker
 from streamweave_lab.graph.items.event_time import from_iso, seconds_since, to_seconds
+from streamweave_lab.graph.values.time_texts import strptime
 from streamweave_lab.showing import show
 
 Zone = str | tzinfo
@@ -38,6 +40,11 @@ class NamedTime(NamedTuple):
 
     expression: Expression
     zone: tzinfo | None
+    date_format: str | None = None
+
+    def seconds_of_value(self) -> Callable[[Any], float]:
+        """Return the function that gives the event time for a value of the expression, which must not be a list."""
+        return _in_zone(lambda value: in_format(value, self.date_format), self.zone, has_parts=False)
 
 
 def time_function(
@@ -65,13 +72,21 @@ def time_function(
     # An expression normally "settles" an ambiguous time, by giving it a fixed offset, so that it can serve as a key.
     # Conversion to seconds does not need that.
     read_raw = read if expression is None else function_of(expression, settle=False)
-    function = _in_zone(read_raw, resolved_zone, has_parts=expression is not None and expression.symbol == "tuple")
+    function = _in_zone(read_raw, resolved_zone, has_parts=expression is not None and expression._is_tuple)
     if expression is not None:
         vars(function)["named_time"] = NamedTime(expression, resolved_zone)
     if resolved_zone is not None and resolved_zone.utcoffset(None) is None:  # its offset depends on the date
         vars(function)["changing_zone"] = resolved_zone
     function.__name__ = function_name(read)
     return function
+
+
+def in_format(value: Any, date_format: str | None) -> Any:
+    """Read a value as a time in this format. The values of several fields are joined by spaces. Raises: ValueError."""
+    if date_format is None or value is None or isinstance(value, date):
+        return value
+    text = " ".join(map(str, value)) if isinstance(value, tuple) else str(value)
+    return strptime(text.strip(), date_format)
 
 
 def not_plain_error(owner: object, f: object) -> GraphError:
@@ -94,15 +109,15 @@ def has_own_zone(f: object, item: Any) -> bool:
     `f` is a source's `time`. The answer is False unless that names a single field.
     """
     named = named_time_of(f)
-    if named is None or named.expression.symbol == "tuple":
+    if named is None or named.expression._is_tuple:
         return False
     moment = _as_datetime(named.expression.function(item))
     return not isinstance(moment, datetime) or moment.tzinfo is not None
 
 
-def named_time_of(f: object) -> NamedTime | None:
+def named_time_of(f: object, attribute: str = "named_time") -> NamedTime | None:
     """Return the field and zone of a source's `time`; None if it is a function of the user's."""
-    found = getattr(f, "__dict__", {}).get("named_time")
+    found = getattr(f, "__dict__", {}).get(attribute)
     # A decorator that uses functools.wraps copies the attribute to another function.
     return found if isinstance(found, NamedTime) and not hasattr(f, "__wrapped__") else None
 

@@ -31,13 +31,13 @@ from streamweave_lab.graph.facts import Facts, facts_of
 from streamweave_lab.graph.fields.cells import with_cells
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.hidden_cells import HiddenCells, uses_of_cells
-from streamweave_lab.graph.fields.on_rows import COMPARISONS
-from streamweave_lab.graph.fields.operand_uses import constants_in, use_of_operands
 from streamweave_lab.graph.fields.picking import expression_of, names_of
 from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound, settings_of
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.fields.uses import NO_USES, CellOrigin, FieldUses, GivesTexts, Use, View, merged
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.operations.operand_uses import constants_in, fields_required_by, uses_of_inputs
+from streamweave_lab.graph.operations.table import Trait
 from streamweave_lab.graph.port import Edge, In, Out
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import STOP, edges_after
@@ -267,7 +267,7 @@ class _Trace:
             with suppress(ConfigError):  # a start refuses such values
                 expression = bound(expression, self._settings)
             self._note_expression(node, expression, use, route)
-            settled = _fields_required_by(expression) if "filters" in facts.traits else facts.adds
+            settled = fields_required_by(expression) if "filters" in facts.traits else facts.adds
             self._settled[node].update(filter(None, (self._name_at_source(name, route) for name in settled)))
 
     def _uses_of_rows(self, node: str, route: _Route) -> FieldUses:
@@ -307,34 +307,26 @@ class _Trace:
 
     def _note_expression(self, node: str, expression: Expression, use: Use, route: _Route) -> None:
         """Note the fields of an expression whose own value is used in this way."""
-        if expression.symbol == "field":
+        if expression._is_field:
             if (name := self._name_at_source(expression.operands[0], route)) is not None:
                 self.note(node, FieldUses({name: use}))
             return
-        parts = [each for each in expression.operands if isinstance(each, Expression)]
-        if expression.symbol in ("==", "!=", "is_in"):
+        parts, traits = expression._inputs, expression._operation.traits
+        if Trait.EQUATES in traits:
             spaced = (each for each in constants_in(expression) if isinstance(each, str) and each.startswith(" "))
             self.note(node, FieldUses(texts=frozenset(spaced)))
-        has_two_fields = [each.symbol for each in parts] == ["field", "field"]
-        if has_two_fields and expression.symbol in (*COMPARISONS, "+", "fill_null"):
+        has_two_fields = len(parts) == 2 and all(each._is_field for each in parts)
+        if has_two_fields and Trait.PAIRS in traits:
             one, other = (self._name_at_source(each.operands[0], route) for each in parts)
             if one is not None and other is not None:
                 self.note(node, FieldUses(pairs=((one, other),)))
-        for part in parts:
-            self._note_expression(node, part, use_of_operands(expression, use), route)
+        for part, its_use in uses_of_inputs(expression, use):
+            self._note_expression(node, part, its_use, route)
 
 
 def _uses_of_function(function: object) -> FieldUses:
     texts = _texts_in(function)
     return FieldUses(function_texts=frozenset(texts or ()), has_unknown_code=texts is None, unfollowed=_ALL)
-
-
-def _fields_required_by(condition: Expression) -> list[str]:
-    """Return the fields for which a condition has `~col(…).is_null()`, so that it is false if they are missing."""
-    first = condition.operands[0]
-    if condition.symbol == "&":
-        return [name for part in condition.operands for name in _fields_required_by(part)]
-    return [*(names_of(first.operands[0]) or ())] if condition.symbol == "~" and first.symbol == "is_null" else []
 
 
 def _fields_worked_on(facts: Facts) -> set[str]:

@@ -12,10 +12,9 @@ from dataclasses import dataclass, field, replace
 from enum import Flag, auto
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from streamweave_lab.graph.fields.times import NamedTime, named_time_of
-
 if TYPE_CHECKING:
     from streamweave_lab.graph.fields.hidden_cells import HiddenCells
+    from streamweave_lab.graph.fields.times import NamedTime
 
 
 class Use(Flag):
@@ -108,6 +107,8 @@ class FieldUses:
 
     def with_time(self, time: object) -> FieldUses:
         """Return these uses, and those of a source's `time` if it is given by name."""
+        from streamweave_lab.graph.fields.times import named_time_of  # it needs expressions, which need `Use`
+
         if (named := named_time_of(time)) is None:
             return self
         of_time = FieldUses(dict.fromkeys(named.expression.fields, use_of_time(named)))
@@ -216,7 +217,7 @@ class GivesTexts:
 
 def use_of_time(named: NamedTime) -> Use:
     """Return how `time=` uses the fields that it names."""
-    expression = named.expression  # its `symbol` is "field" for one name, and "tuple" for several
+    expression = named.expression
     # One field, or a date and a time of day, hold times. Three or more are numbers: year, month, day and so on.
-    is_plain = expression.symbol == "field" or (expression.symbol == "tuple" and len(expression.operands) < 3)
+    is_plain = expression._is_field or (expression._is_tuple and len(expression.operands) < 3)
     return Use.TIME if is_plain else Use.CALCULATED

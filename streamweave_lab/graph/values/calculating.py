@@ -5,16 +5,16 @@ For example, a Decimal and a float can be added, and the root of -1 is a missing
 
 from __future__ import annotations
 
+import math
 import operator
 from collections.abc import Callable
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal
-from math import isfinite
 from numbers import Integral
 from typing import Any
 
 from streamweave_lab.graph.values.equality import disambiguate_time
-from streamweave_lab.graph.values.kinds import INSTANT, NUMBER, alike, kind_of_value
+from streamweave_lab.graph.values.kinds import GIVE_TYPES, INSTANT, NUMBER, alike, kind_of_value
 from streamweave_lab.graph.values.missing import is_missing
 
 _DAY = timedelta(days=1)
@@ -50,7 +50,7 @@ def bits_of(value: Any) -> int | None:
     """
     if kind_of_value(value) != NUMBER:
         return None
-    if not isinstance(value, Integral) and (not isfinite(value) or value % 1):
+    if not isinstance(value, Integral) and (not math.isfinite(value) or value % 1):
         raise TypeError("& and | work on the bits of whole numbers; for a condition, compare each side, as in != 0")
     return int(value)
 
@@ -66,3 +66,63 @@ def rounded(value: Any, digits: int) -> Any:
         return value
     nearest = exact.quantize(Decimal(1).scaleb(-digits), context=_HALF_UP)
     return nearest if isinstance(value, Decimal) else float(nearest)
+
+
+def as_number(value: Any) -> Any:
+    """Return a number as it is. Raises: TypeError for any other value."""
+    if type(value) is not float and kind_of_value(value) != NUMBER:
+        raise TypeError(f"it needs a number, not {type(value).__name__}; {GIVE_TYPES}")
+    return value
+
+
+def floor(value: Any) -> Any:
+    """Round down to a number of the same type."""
+    return _whole(value, math.floor)
+
+
+def ceil(value: Any) -> Any:
+    """Round up to a number of the same type."""
+    return _whole(value, math.ceil)
+
+
+def _whole(value: Any, to_int: Callable[[Any], int]) -> Any:
+    if isinstance(value, Integral) or not math.isfinite(value):
+        return value
+    return Decimal(to_int(value)) if isinstance(value, Decimal) else math.copysign(to_int(value), value)
+
+
+def sqrt(value: Any) -> float | None:
+    """Return the square root; None below 0."""
+    return None if value < 0 else math.sqrt(value)
+
+
+def exp(value: Any) -> float:
+    """Return e to the power of a number; infinity if that is too large."""
+    try:
+        return math.exp(value)
+    except OverflowError:
+        return math.inf if value > 0 else 0.0
+
+
+def log(value: Any, base: float = math.e) -> float | None:
+    """Return the logarithm; minus infinity for 0, and None below that."""
+    if not 0 < base < math.inf or base == 1:
+        raise ValueError("base must be above 0, and not 1")
+    natural = _logarithm(math.log, value, 0)
+    return None if natural is None else natural / math.log(base)
+
+
+def log10(value: Any) -> float | None:
+    """Like `log` for the base 10, but exact for its powers."""
+    return _logarithm(math.log10, value, 0)
+
+
+def log1p(value: Any) -> float | None:
+    """Like `log` of 1 more, but exact near 0."""
+    return _logarithm(math.log1p, value, -1)
+
+
+def _logarithm(function: Callable[[float], float], value: Any, pole: int) -> float | None:
+    if value > pole:
+        return function(value)
+    return -math.inf if value == pole else None

@@ -15,6 +15,8 @@ from typing import Any
 from streamweave_lab.graph.values.kinds import decimal_as_written
 from streamweave_lab.graph.values.missing import is_missing
 
+IN_ZONE = " in "
+"""Stands before the zone in the name of a fixed offset, as in "UTC+01:00 in Europe/Berlin"."""
 _LAST_DAY = date.max.toordinal()
 _LARGEST_FLOAT32 = 3.4e38
 _WRITTEN_DIGITS = 11
@@ -25,7 +27,8 @@ def disambiguate_time(value: Any) -> Any:
     """Give a datetime a fixed UTC offset if its clock time is ambiguous. Return any other value as it is.
 
     When summer time ends, the clocks repeat an hour. Python compares two times of one zone by their clocks, so it takes
-    the two 02:30 for equal, and neither equals any time of another zone. Fixed offsets cure both faults.
+    the two 02:30 for equal, and neither equals any time of another zone. Fixed offsets cure both faults. The offset
+    is named after the zone, so that `.dt.truncate` can still find the midnight before it.
     """
     if not isinstance(value, datetime):
         return value
@@ -39,7 +42,9 @@ def disambiguate_time(value: Any) -> Any:
     # `fold` says which of two equal clock times is meant. If the other has the same offset, there is only one.
     if offset is None or offset == datetime.combine(value, value.timetz().replace(fold=1 - value.fold)).utcoffset():
         return value
-    return value.replace(tzinfo=timezone(offset), fold=0)
+    name = getattr(zone, "key", None) or getattr(zone, "zone", None)  # of zoneinfo, or of pytz
+    fixed = timezone(offset, f"{timezone(offset)}{IN_ZONE}{name}") if name else timezone(offset)
+    return value.replace(tzinfo=fixed, fold=0)
 
 
 @lru_cache(maxsize=4096)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from datetime import datetime, timedelta
 
+from tests.judge.questions import methods
 from tests.judge.questions.question import Question, Term, quoted
 
 NUMBERS = ("int", "float", "float32", "decimal", "float or int")
@@ -86,7 +87,7 @@ def number(question: Question, depth: int = 2) -> Term | None:
     if not depth or question.dice.random() < 0.45:
         return any_column(question, *NUMBERS)
     makers = (_calculated, _calculated, _calculated, _divided, _whole, _signed, _filled, _rounded, _cast_to_number)
-    return _one_of(question, depth - 1, *makers)
+    return _one_of(question, depth - 1, *makers, _limited)
 
 
 def _as_double(term: Term) -> str:
@@ -178,6 +179,18 @@ def _rounded(question: Question, depth: int) -> Term | None:
     return Term(f"{one.python}.round({digits or ''})", f"round({sql}, {digits})", kind)
 
 
+def _limited(question: Question, depth: int) -> Term | None:
+    if not (one := number(question, depth)):
+        return None
+    _, sql, kind = _in_float64(one)
+    way = question.dice.choice(("floor", "ceil", "clip"))
+    if way == "clip":  # `least` and `greatest` would pass over NULL
+        return Term(
+            f"{one.python}.clip(1, 7)", f"(CASE WHEN {sql} < 1 THEN 1 WHEN {sql} > 7 THEN 7 ELSE {sql} END)", kind
+        )
+    return Term(f"{one.python}.{way}()", sql if kind == "int" else f"{way}({sql})", kind)
+
+
 def _cast_to_number(question: Question, depth: int) -> Term | None:
     if not (one := any_column(question, *NUMBERS, "numeral", "bool")):
         return None
@@ -192,6 +205,8 @@ def rough_number(question: Question, depth: int = 1) -> Term | None:
     """Return a number whose last digits may differ from DuckDB's."""
     if not (one := number(question, depth)):
         return None
+    if question.dice.random() < 0.5:
+        return methods.of_number(question, one)
     if one.kind == "decimal":  # on purpose: a quotient of decimals is a decimal
         other = _divisor(question)
         return Term(f"({one.python} / {other.python})", f"({one.sql} / {other.sql})", "rough")
@@ -246,6 +261,40 @@ def _time(question: Question, depth: int) -> Term | None:
     return Term(f"{one.python}.cast(date)", f"timezone('{question.setting.zone}', {one.sql})::DATE", "date")
 
 
+def _method(question: Question, depth: int) -> Term | None:
+    if not (one := any_column(question, "text", "duration", *TIMES)):
+        return None
+    if one.kind == "duration":
+        return Term(f"{one.python}.dt.total_seconds()", f"trunc(epoch({one.sql}))::BIGINT", "int")
+    return (methods.of_text if one.kind == "text" else methods.of_time)(question, one)
+
+
+# --- Choices ---
+
+
+def _chosen(question: Question, depth: int) -> Term | None:
+    dice, one = question.dice, any_column(question, "int", "float", "text", "bool", *TIMES)
+    if not one or not depth:
+        return None
+    results = [one, any_column(question, one.kind)]
+    if constant := {"int": "7", "float": "0.5", "text": "'é'", "bool": "True"}.get(one.kind):
+        results.append(Term(f"sw.lit({constant})", constant + "::DOUBLE" * (one.kind == "float"), one.kind))
+    if dice.random() < 0.3:
+        python, sql, _ = map(", ".join, zip(*results, strict=True))
+        return Term(f"sw.coalesce({python})", f"coalesce({sql})", one.kind)
+    if one.kind == "int" and dice.random() < 0.3:  # the other rows would be refused
+        return Term(f"sw.when({one.python} != 0).then(7 / {one.python})", f"(7 / nullif({one.sql}, 0))", "float")
+    python, sql = "sw", "CASE"
+    last, *others = dice.sample(results, len(results))
+    for result in others:
+        test = condition(question, 0)
+        python += f".when({test.python}).then({result.python})"
+        sql += f" WHEN {test.sql} THEN {result.sql}"
+    if dice.random() < 0.7:
+        python, sql = f"{python}.otherwise({last.python})", f"{sql} ELSE {last.sql}"
+    return Term(python, f"({sql} END)", one.kind)
+
+
 # --- Conditions ---
 
 
@@ -261,7 +310,7 @@ def condition(question: Question, depth: int = 2) -> Term:
                 Term(f"(~{one.python})", f"(NOT {one.sql})", "bool"),
             )
         )
-    return _one_of(question, depth, _compared, _compared, _compared, _compared, _member, _is_null, _flag)
+    return _one_of(question, depth, _compared, _compared, _compared, _compared, _member, _between, _is_null, _flag)
 
 
 def _compared(question: Question, depth: int) -> Term | None:
@@ -286,12 +335,21 @@ def _member(question: Question, depth: int) -> Term | None:
     return Term(f"{one.python}.is_in([{python}])", f"({one.sql} IN ({sql}))", "bool")
 
 
+def _between(question: Question, depth: int) -> Term | None:
+    if not (one := any_column(question, "int", "float", "text", *TIMES)):
+        return None
+    low, high = constant_for(question, one.kind), constant_for(question, one.kind)
+    closed, above, below = question.dice.choice((("both", ">=", "<="), ("left", ">=", "<"), ("right", ">", "<=")))
+    sql = f"({one.sql} {above} {low.sql} AND {one.sql} {below} {high.sql})"
+    return Term(f"{one.python}.is_between({low.python}, {high.python}, {closed!r})", sql, "bool")
+
+
 def _is_null(question: Question, depth: int) -> Term:
     one = question.dice.choice((number(question, depth), None)) or question.column(
         question.dice.choice([*question.columns])
     )
     if question.dice.random() < 0.7:
-        return Term(f"(~{one.python}.is_null())", f"({one.sql} IS NOT NULL)", "bool")
+        return Term(f"{one.python}.is_not_null()", f"({one.sql} IS NOT NULL)", "bool")
     return Term(f"{one.python}.is_null()", f"({one.sql} IS NULL)", "bool")
 
 
@@ -306,12 +364,21 @@ def _flag(question: Question, depth: int) -> Term | None:
 
 def exact_value(question: Question, depth: int = 2, *, may_be_condition: bool = True) -> Term | None:
     """Return a value that can be compared."""
-    makers = [number, number, _text, _time, *[lambda question, _: any_column(question, *KEYS)] * 4]
+    makers = [
+        number,
+        number,
+        _text,
+        _time,
+        _method,
+        _method,
+        _chosen,
+        *[lambda question, _: any_column(question, *KEYS)] * 4,
+    ]
     if may_be_condition:
         makers.append(lambda question, _: condition(question, 1))
     return _one_of(question, depth, *makers)
 
 
 def any_value(question: Question) -> Term:
-    rough = rough_number(question) if question.dice.random() < 0.12 else None
+    rough = rough_number(question) if question.dice.random() < 0.16 else None
     return rough or exact_value(question) or condition(question)

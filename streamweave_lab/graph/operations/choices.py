@@ -1,0 +1,140 @@
+"""The operations that choose one of their operands for each row: `when`, `coalesce`, `fill_null` and `clip`.
+
+Only the chosen operand is calculated, so the others refuse no row. Yet the result should have one type:
+`when(…).then(col("price") * 2).otherwise(0)` must give 0.0 if prices are floats. A row has no schema, so the types of
+the other operands are worked out from the fields and constants in them, which are called their *leaves*.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from decimal import Decimal
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.errors import NoSuchFieldError
+from streamweave_lab.graph.fields.on_rows import Function, condition_of, function_of
+from streamweave_lab.graph.values.kinds import decimal_as_written
+
+if TYPE_CHECKING:
+    from streamweave_lab.graph.fields.expressions import Expression
+
+_SAMPLES = {"bool": 1, "int": 1, "float": 1.0, "Decimal": Decimal(1)}
+_NUMBERS = frozenset((bool, int, float, Decimal))
+
+
+def branches_of(expression: Expression) -> list[tuple[Expression | None, Expression]]:
+    """Return each condition of a `when` with its result. They take turns in its operands. None stands for otherwise."""
+    operands = expression.operands
+    otherwise = [(None, operands[-1])] if len(operands) % 2 else []
+    return [*zip(operands[::2], operands[1::2], strict=False), *otherwise]
+
+
+def results_of(expression: Expression) -> list[Expression]:
+    """Return the operands among which an operation chooses."""
+    if expression._operation.on_rows is when:
+        return [result for _, result in branches_of(expression)]
+    return [*expression.operands]
+
+
+def gives(expression: Expression) -> str:
+    """Return the type of a choice."""
+    return "str" if any(each._gives == "str" for each in results_of(expression)) else "choice"
+
+
+def clip_as_when(expression: Expression) -> Expression:
+    """Return the `when` that does what a `clip` does."""
+    value, *bounds = expression.operands
+    make, operands = type(expression), []
+    for comparison, bound in zip("<>", bounds, strict=True):
+        if not _is_none(bound):
+            operands += [make(comparison, value, bound), bound]
+    return make("when", *operands, value)
+
+
+def leaves_by_result(expression: Expression) -> list[list[Expression]]:
+    """Return the leaves of each result that a choice may have."""
+    if expression._gives != "choice":
+        return [_leaves(expression)]
+    return [leaves for result in results_of(expression) for leaves in leaves_by_result(result)]
+
+
+def _leaves(expression: Expression) -> list[Expression]:
+    """Return fields and constants whose widest type is that of the expression, if they all are numbers."""
+    kind, make = expression._gives, type(expression)
+    if kind == "any":
+        return [] if _is_none(expression) else [expression]
+    if kind not in ("choice", "number", "fraction"):
+        return [make("value", _SAMPLES.get(kind, "no number"))]
+    inputs = results_of(expression) if kind == "choice" else expression._inputs
+    leaves = [leaf for each in inputs for leaf in _leaves(each)]
+    return [*leaves, make("value", 1.0)] if kind == "fraction" else leaves
+
+
+def _is_none(expression: Expression) -> bool:
+    return expression._is_constant and expression.operands[0] is None
+
+
+def when(expression: Expression, settle: bool) -> Function:
+    """Return the function that gives the result of the first true condition."""
+    conditions = [None if each is None else condition_of(each) for each, _ in branches_of(expression)]
+    branches = list(zip(conditions, _widened_results(expression, settle), strict=True))
+
+    def choose(item: Any) -> Any:
+        for condition, result in branches:
+            if condition is None or condition(item):
+                return result(item)
+        return None
+
+    return choose
+
+
+def clip(expression: Expression, settle: bool) -> Function:
+    """Return the function that keeps a value between two bounds."""
+    return when(clip_as_when(expression), settle)
+
+
+def coalesce(expression: Expression, settle: bool) -> Function:
+    """Return the function that gives the first operand that is not missing."""
+    results = _widened_results(expression, settle)
+    return lambda item: next((value for result in results if (value := result(item)) is not None), None)
+
+
+def fill_null(expression: Expression, settle: bool) -> Function:
+    """Like `coalesce`, but each value keeps its type."""
+    first, second = (function_of(each, settle=settle) for each in expression.operands)
+    return lambda item: second(item) if (value := first(item)) is None else value
+
+
+def _widened_results(expression: Expression, settle: bool) -> list[Function]:
+    """Return a function for each result, which gives a number the type that the other results have in that row."""
+    # Results whose leaves differ only in the values of their constants are looked at once.
+    distinct = {tuple(map(_type_or_text, leaves)): leaves for leaves in leaves_by_result(expression)}
+    readers = [
+        [function_of(leaf, settle=False) for leaf in leaves]
+        for types, leaves in distinct.items()
+        if str not in types and not {int}.issuperset(types)
+    ]
+
+    def widened(result: Expression) -> Function:
+        read = function_of(result, settle=settle)
+        narrow = (int, float) if result._is_constant else (int,)
+        if not readers:
+            return read
+        return lambda item: _widest(value, item, readers) if type(value := read(item)) in narrow else value
+
+    return list(map(widened, results_of(expression)))
+
+
+def _type_or_text(leaf: Expression) -> object:
+    return type(leaf.operands[0]) if leaf._is_constant else repr(leaf)
+
+
+def _widest(number: float, item: Any, readers: list[list[Function]]) -> float | Decimal:
+    found: set[type] = set()
+    for leaves in readers:
+        with suppress(NoSuchFieldError):  # this result was not chosen, so the item need not have its fields
+            if (types := {type(read(item)) for read in leaves}) <= _NUMBERS:
+                found |= types
+    if Decimal in found:
+        return Decimal(number) if isinstance(number, int) else decimal_as_written(number)
+    return float(number) if float in found else number

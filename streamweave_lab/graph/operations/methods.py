@@ -1,0 +1,122 @@
+"""Check the arguments of a method such as `.str.slice(0, 2)`, and apply it to rows.
+
+The operands of such an expression are the expression before the dot, and then one for each further parameter of the
+row's function `python`. An argument is a plain value, or an expression such as a `sw.setting`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import timedelta
+from types import FunctionType, NoneType
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from streamweave_lab.graph.fields.on_rows import Function, function_of
+from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.values.equality import disambiguate_time
+from streamweave_lab.showing import show
+
+if TYPE_CHECKING:
+    from streamweave_lab.graph.fields.expressions import Expression
+
+
+class Subject(NamedTuple):
+    """The values that have a method."""
+
+    use: Use
+    checked: Function
+    """Returns a value in the form that the method takes. Raises: TypeError with the remedy."""
+    sample: Any
+    """A value on which the arguments are tried when the expression is written."""
+
+
+TYPES_BY_PARAMETER: dict[str, tuple[tuple[type, ...], str]] = {
+    name: (types, words)
+    for names, types, words in (
+        ("prefix suffix pattern value by ambiguous non_existent", (str,), "text"),
+        ("characters format time_zone", (str, NoneType), "text"),
+        ("offset index group_index n", (int,), "a whole number"),
+        ("length", (int, NoneType), "a whole number"),
+        ("base", (int, float), "a number"),
+        ("literal strict null_on_oob", (bool,), "True or False"),
+        ("every", (str, timedelta), 'a length of time such as "15m" or "1mo"'),
+    )
+    for name in names.split()
+}
+
+
+def parameters_of(expression: Expression) -> dict[str, Any]:
+    """Return the default of each parameter of a method; `...` if it has none."""
+    python = expression._operation.python
+    if not isinstance(python, FunctionType):
+        return {}
+    names = python.__code__.co_varnames[1 : python.__code__.co_argcount]
+    return dict.fromkeys(names, ...) | dict(zip(reversed(names), reversed(python.__defaults__ or ()), strict=False))
+
+
+def constant_arguments(expression: Expression) -> list[Any] | None:
+    """Return the values of the arguments; None unless they are the same for all items."""
+    if not all(each._is_constant and each.operands[0] is not None for each in expression._inputs[1:]):
+        return None
+    return [each.operands[0] if isinstance(each, type(expression)) else each for each in expression.operands[1:]]
+
+
+def argument_problem(expression: Expression) -> str | None:
+    """Return what is wrong with the arguments of a method, as far as they are known. Other operations have none."""
+    operation = expression._operation
+    if operation.subject is None:
+        return None
+    arguments = constant_arguments(expression)
+    for name, value in zip(parameters_of(expression), arguments or expression.operands[1:], strict=True):
+        types, words = TYPES_BY_PARAMETER[name]
+        if not isinstance(value, (*types, type(expression))):
+            return f"{name} must be {words}, not {show(value, 80)}"
+    try:
+        with suppress(IndexError):  # the sample of a list is empty
+            if arguments:
+                operation.python(operation.subject.sample, *arguments)
+    except (ArithmeticError, ValueError) as error:
+        return str(error)
+    return None
+
+
+def of_values(expression: Expression) -> Callable[..., Any]:
+    """Return the function of a value and the arguments, none of which is missing. Its errors name the expression."""
+    operation: Any = expression._operation
+    python, checked = operation.python, operation.subject.checked
+
+    def apply(value: Any, *arguments: Any) -> Any:
+        try:
+            return python(checked(value), *arguments)
+        except TypeError as error:
+            raise TypeError(f"{expression}: {error}") from None
+        except (ArithmeticError, IndexError, ValueError) as error:
+            raise ValueError(f"{expression}: {error}; or connect the port error") from None
+
+    return apply
+
+
+def on_rows(expression: Expression, settle: bool) -> Function:
+    """Return a method as a function of an item. It is missing if the value or a calculated argument is."""
+    apply, arguments = of_values(expression), constant_arguments(expression)
+    readers = {
+        index: function_of(each, settle=False)
+        for index, each in enumerate(expression.operands)
+        if isinstance(each, type(expression))
+    }
+    read = readers[0]
+
+    def with_constants(item: Any) -> Any:
+        return None if (value := read(item)) is None else apply(value, *arguments or ())
+
+    def with_fields(item: Any) -> Any:
+        operands = [*expression.operands]
+        for index, reader in readers.items():
+            operands[index] = reader(item)
+        return None if any(operands[index] is None for index in readers) else apply(*operands)
+
+    function = with_fields if arguments is None else with_constants
+    if settle and expression._gives in ("datetime", "element"):
+        return lambda item: disambiguate_time(function(item))
+    return function

@@ -1,0 +1,158 @@
+"""The methods of `sw.col(…).dt`, on single values. They go by the clock of the value's own zone, as in Polars."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
+from functools import lru_cache
+from typing import Any, NamedTuple
+
+from streamweave_lab.clock import NAIVE_EPOCH
+from streamweave_lab.durations import parse_duration
+from streamweave_lab.graph.values.equality import IN_ZONE
+from streamweave_lab.graph.values.kinds import time_in
+
+PARTS: dict[str, Callable[[date], int]] = {
+    "year": lambda value: value.year,
+    "iso_year": lambda value: value.isocalendar()[0],
+    "quarter": lambda value: (value.month + 2) // 3,
+    "month": lambda value: value.month,
+    "week": lambda value: value.isocalendar()[1],
+    "day": lambda value: value.day,
+    "ordinal_day": lambda value: value.timetuple().tm_yday,
+    "weekday": lambda value: value.isoweekday(),
+    "hour": lambda value: getattr(value, "hour", 0),
+    "minute": lambda value: getattr(value, "minute", 0),
+    "second": lambda value: getattr(value, "second", 0),
+    "microsecond": lambda value: getattr(value, "microsecond", 0),
+}
+_MONTHS_IN = {"mo": 1, "month": 1, "q": 3, "quarter": 3, "y": 12, "year": 12}
+_FIRST_MONDAY = datetime(1970, 1, 5)
+_SECOND = timedelta(seconds=1)
+
+
+class Period(NamedTuple):
+    """The steps to which times are truncated: so many months, or else a fixed length, counted from `origin`."""
+
+    months: int
+    length: timedelta = timedelta()
+    origin: datetime = NAIVE_EPOCH
+
+
+@lru_cache(maxsize=1024)
+def zone_named(name: str) -> tzinfo:
+    """Return the zone for a name or an offset. Raises: ValueError."""
+    # Few programs need zoneinfo, whose import takes milliseconds.
+    from streamweave_lab.graph.checks.zones import find_zone
+
+    return find_zone(name)
+
+
+def as_time(value: Any) -> date:
+    """Return a date or a datetime, also for ISO text, since JSON has no other form. Raises: TypeError."""
+    if isinstance(value, datetime):
+        # `disambiguate_time` names a fixed offset after its zone. The zones of pytz have a fixed offset too.
+        zone = value.tzinfo
+        name = str(zone).partition(IN_ZONE)[2] if type(zone) is timezone else getattr(zone, "zone", None)
+        return value.astimezone(zone_named(name)) if name else value
+    if isinstance(value, date):
+        return value
+    if type(value).__name__ == "datetime64":
+        return as_time(value.astype("datetime64[us]").item())
+    if (moment := time_in(value)) is None:
+        remedy = 'read other text with .str.to_datetime("%d/%m/%Y %H:%M"), and 20240301 with .cast(date)'
+        raise TypeError(f".dt needs a date, a datetime or ISO text, not this {type(value).__name__}; {remedy}")
+    return moment.date() if len(value) == len("YYYY-MM-DD") else moment
+
+
+def as_duration(value: Any) -> timedelta:
+    """Return a duration as it is. Raises: TypeError for any other value."""
+    if not isinstance(value, timedelta):
+        raise TypeError(f"it needs a duration, not {type(value).__name__}; subtract one time from another")
+    return value
+
+
+def as_datetime(value: date) -> datetime:
+    """Return a datetime as it is, and the midnight of a date."""
+    return value if isinstance(value, datetime) else datetime.combine(value, time())
+
+
+def day_of(value: date) -> date:
+    """Return the date of a time."""
+    return value.date() if isinstance(value, datetime) else value
+
+
+def total_seconds(value: timedelta) -> int:
+    """Return the whole seconds of a duration, rounded towards zero."""
+    return value // _SECOND if value.days >= 0 else -(-value // _SECOND)
+
+
+@lru_cache(maxsize=256)
+def period_of(every: str | timedelta) -> Period:
+    """Return the Period for text such as "15m", "1w" or "3mo". Raises: ValueError."""
+    match = re.fullmatch(r"([1-9][0-9]*) ?([a-z]+?)s?", str(every).lower())
+    count, unit = match.groups() if match else ("", "")
+    if unit in _MONTHS_IN:
+        return Period(int(count) * _MONTHS_IN[unit])
+    try:
+        length = every if isinstance(every, timedelta) else timedelta(seconds=parse_duration(str(every)))
+    except ValueError:
+        length = timedelta()
+    if length <= timedelta():
+        raise ValueError('every must be a length above zero, such as "15m", "1h", "1d", "1w", "1mo", "1q" or "1y"')
+    return Period(0, length, _FIRST_MONDAY if unit in ("w", "week") else NAIVE_EPOCH)
+
+
+def truncate(value: date, every: str | timedelta) -> date:
+    """Return the start of the period in which a time lies."""
+    months, length, origin = period_of(every)
+    if months:
+        years, month = divmod(((value.year - origin.year) * 12 + value.month - 1) // months * months, 12)
+        start = datetime(origin.year + years, month + 1, 1)
+    else:
+        reading = datetime.combine(value, as_datetime(value).time())
+        start = reading - (reading - origin) % length
+    if not isinstance(value, datetime):
+        return start.date()
+    zone, offset = value.tzinfo, value.utcoffset()
+    if offset is None or type(zone) is timezone:
+        return start.replace(tzinfo=zone)
+    # If the clocks show the start twice, it is the one with the value's offset. If they skip it, it is after the gap.
+    same_offset = (start - offset).replace(tzinfo=UTC).astimezone(zone)
+    if same_offset.utcoffset() == offset:
+        return same_offset
+    first = start.replace(tzinfo=zone).astimezone(UTC)
+    return same_offset if first > value else first.astimezone(zone)
+
+
+def convert_time_zone(value: date, time_zone: str) -> datetime:
+    """Return the same instant in another zone. A time without a zone is in UTC."""
+    moment = as_datetime(value)
+    return (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).astimezone(zone_named(time_zone))
+
+
+def replace_time_zone(
+    value: date, time_zone: str | None, ambiguous: str = "raise", non_existent: str = "raise"
+) -> datetime | None:
+    """Return the same reading of the clock in another zone, or in none. Raises: ValueError."""
+    if ambiguous not in ("raise", "earliest", "latest", "null") or non_existent not in ("raise", "null"):
+        raise ValueError(
+            'ambiguous must be "raise", "earliest", "latest" or "null", and non_existent "raise" or "null"'
+        )
+    moment = as_datetime(value)
+    if time_zone is None:
+        return moment.replace(tzinfo=None, fold=0)
+    zone: Any = zone_named(time_zone)
+    if moment.tzinfo == zone and ambiguous == "raise":
+        return moment
+    reading = datetime.combine(moment, moment.time())  # pandas' own class refuses a time that the clocks skip
+    before, after = zone.utcoffset(reading.replace(fold=0)), zone.utcoffset(reading.replace(fold=1))
+    if before == after:
+        return moment.replace(tzinfo=zone, fold=0)
+    choice = ambiguous if before > after else non_existent
+    if choice != "raise":
+        return None if choice == "null" else moment.replace(tzinfo=zone, fold=int(choice == "latest"))
+    if before > after:
+        raise ValueError(f'the clocks of {zone} show this time twice; give ambiguous="earliest", "latest" or "null"')
+    raise ValueError(f'the clocks of {zone} skip this time; give non_existent="null" to .dt.replace_time_zone')
