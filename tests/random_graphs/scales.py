@@ -9,7 +9,7 @@ import pytest
 
 _TINY_THRESHOLDS = {
     "connector_base.driver.common": {"MAX_WAITING_ROWS": 64},
-    "engine.core.columns.stamps": {"_STRETCH": 8},
+    "engine.core.columns.stamps": {"_STRETCH": 8, "_FEWEST_SORTED": 2},
     "engine.core.runners.fusion": {"CHAINED_TURNS": 4, "QUICK_TURN": 1.0, "_RARE_BRANCH_ITEMS": 2},
     "engine.core.runners.long_work": {"_FIRST_GROUP": 1, "_LARGEST_GROUP": 3, "TURN_SECONDS": 5e-5},
     "engine.core.snapshots.changed_keys": {"SMALL_STATE": 20, "_FRAME_WEIGHT": 600, "_PIECE_COST": 0},
@@ -21,6 +21,8 @@ _TINY_THRESHOLDS = {
     "operators.combining.enrich": {"_ITEMS_PER_TURN": 2},
     "operators.combining.join": {"_PAIRS_PER_TURN": 2},
     "operators.combining.merge": {"_ITEMS_PER_TURN": 2},
+    "operators.combining.sorting": {"_FEWEST_ROWS": 2},
+    "operators.combining.waiting_columns": {"_LONG": 8, "_PIECE": 32, "_MOST_SHORT_RUNS": 3, "_FEWEST_MADE": 2},
     "operators.keyed.keyed_step": {"_KEYS_TOUCHED_AT_ONCE": 3},
     "operators.keyed.table": {"_KEYS_AT_ONCE": 5, "_FEW_KEYS": 4},
     "operators.reduce": {"PIECE": 40},
