@@ -33,6 +33,8 @@ def can_be_copied(node: Any) -> bool:
     """Return False for a sink that writes to a place of which `own_outputs` cannot make a copy."""
     if isinstance(node, FileSink | SQLiteTable):
         path = node._drawn_in / node.path
+        if getattr(node, "_partitioning", None):  # its tests run on shards by themselves
+            return False
         return path.parent.is_dir() and (path.is_file() or not path.exists())
     return isinstance(node, PostgresTable) or not isinstance(node, DestinationSink)
 

@@ -341,7 +341,8 @@ def _node_problems(node: Node, *, anew: bool) -> Iterator[str]:
         for file in node.files:
             yield from _read_problems(file)
     elif written := facts_of(node).file:
-        unusable = tuple(writable(written))
+        is_folder = getattr(node, "_partitioning", None) is not None
+        unusable = tuple(_folder_write_problems(written.parent) if is_folder else writable(written))
         yield from unusable
         if anew and not unusable:
             existing_output_problem = cast(Any, node).in_the_way()

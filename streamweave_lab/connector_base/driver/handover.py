@@ -185,6 +185,17 @@ def writers_in(states: Iterable[Any]) -> list[str]:
     return sorted(set(filter(None, names)))
 
 
+def states_of_writers(state: Mapping[str, Any]) -> list[Any]:
+    """Return the snapshots of the present and former writers in a sink's state, also those to which it goes back."""
+    states = [_without_handover(state)]
+    for former in _formers_in(state):
+        if _GIVEN_UP in former["state"]:
+            states += [saved for _, saved in GivenUp(*former["state"][_GIVEN_UP]).states]
+        else:
+            states.append(former["state"])
+    return [each for each in states if each]
+
+
 def _shards_by_label(shards: Sequence[int]) -> dict[int | None, int]:
     """Return each shard by the label in its files' names: its own number, or None if it is the only writer."""
     if len(shards) > 1:

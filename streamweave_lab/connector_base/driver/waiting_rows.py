@@ -9,6 +9,7 @@ destination later *refuses* its row in a write. For the second case the item is 
 
 from __future__ import annotations
 
+from collections import UserList
 from collections.abc import Mapping, Sequence
 from itertools import zip_longest
 from math import inf
@@ -50,6 +51,8 @@ class WaitingRows:
         """Items and their times that cannot become rows yet, because `row` needs a server that is unreachable."""
         self._rows_of_batch = optional_method(destination, "rows")
         """The destination's faster way to convert a whole batch, if it has one."""
+        self._tell_of_rows = optional_method(destination, "_rows_taken")
+        """Files with partitions need the event times of their rows."""
 
     @property
     def end(self) -> int:
@@ -63,7 +66,7 @@ class WaitingRows:
         """
         items: object = batch.items
         if isinstance(items, InColumns):  # only file sinks take those, and their writes refuse no row
-            self.rows += cast(Any, self._destination).rows_of_columns(items)
+            self._keep(cast(Any, self._destination).rows_of_columns(items), batch.times or ())
         elif self.held:  # the new items must not overtake those
             self.held += zip_longest(batch.items, batch.times or ())
         elif batch.times:
@@ -91,12 +94,20 @@ class WaitingRows:
             if rejected:
                 items = [item for index, item in enumerate(items) if index not in rejected]
                 times = [time for index, time in enumerate(times) if index not in rejected]
-        self.rows += rows
+        self._keep(rows, times)
         if self.can_refuse:
             self._items += items
             self._times += times
         if away_error is not None:
             raise away_error
+
+    def _keep(self, rows: Any, times: Sequence[float | None]) -> None:
+        if self._tell_of_rows is not None:
+            self._tell_of_rows(rows, times)
+        if isinstance(rows, UserList) and not self.rows:  # it may make its rows only on demand
+            self.rows = cast("list[Any]", rows)
+        else:
+            self.rows += rows
 
     def _convert_one_by_one(
         self, items: list[Any], times: Sequence[float | None]

@@ -139,4 +139,6 @@ class FolderRule:
     def _is_output(self, file: Path) -> bool:
         """Return whether a sink of the same graph writes this file."""
         names = file.name, _OUTPUT_MARKER.sub("", file.name)
-        return any(output.name in names and output.parent == file.parent.resolve() for output in self.outputs)
+        folder = file.parent.resolve() if self.outputs else file.parent
+        is_in_partition = any(map(folder.is_relative_to, self.outputs))
+        return is_in_partition or any(output.name in names and output.parent == folder for output in self.outputs)

@@ -16,6 +16,7 @@ from urllib.parse import unquote
 
 from streamweave_lab.connectors.formats.findings import Findings
 
+MISSING = "__HIVE_DEFAULT_PARTITION__"
 _INTEGER = r"(?:0|-?[1-9][0-9]{0,17})"
 _DAY = r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
 
@@ -51,7 +52,7 @@ def texts_of_folders(path: str) -> dict[str, str | None]:
     """Return the text of each column in the folders of a file's path; None for Hive's name for a missing value."""
     folders = as_text(path.replace(os.sep, "/")).split("/")[:-1]
     pairs = (folder.split("=", 1) for folder in folders if "=" in folder)
-    return {unquote(key): None if text == "__HIVE_DEFAULT_PARTITION__" else unquote(text) for key, text in pairs}
+    return {unquote(key): None if text == MISSING else unquote(text) for key, text in pairs}
 
 
 class PartitionTypes:

@@ -38,6 +38,7 @@ class Outputs:
             JSONLinesFile("rotated", folder / "rotated.jsonl", max_bytes=80, **mode),
             CSVFile("csv", folder / "csv.csv.gz", **mode),
             ParquetFile("parquet", folder / "parquet.parquet", max_rows=4, **mode),
+            JSONLinesFile("words", folder / "words-{word}.jsonl", partition_by="word", **mode),
             SQLiteTable("sqlite", folder / "out.db", "plain", **mode),
             SQLiteTable("keyed", folder / "out.db", "keyed", key=("word", "count")),
         ]
@@ -71,7 +72,7 @@ class Outputs:
 
     def rows(self, name):
         files = [*self.site.folder.glob(f"{name.removesuffix('-out')}*")]
-        if name in ("lines-out", "rotated"):
+        if name in ("lines-out", "rotated", "words"):
             rows = [json.loads(line) for file in files for line in file.read_text().splitlines()]
         elif name == "csv":
             rows = [row for f in files for row in csv.DictReader(gzip.decompress(f.read_bytes()).decode().splitlines())]

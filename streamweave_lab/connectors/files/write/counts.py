@@ -69,9 +69,11 @@ class Counts:
             if mode != "append":
                 Ledger(self._path).move_to(bin_folder)  # its notes for rollbacks describe the old output
             counts_of_others = [file.path for file in self._count_files() if file.writer != writer]
-            for file in [*counts_of_others, *old_output]:
+            names = {file: file.name for file in counts_of_others}
+            names |= {file: str(index) for index, file in enumerate(old_output)}  # partitions may share a name
+            for file, name in names.items():
                 with suppress(FileNotFoundError):
-                    patiently(file.rename, bin_folder / file.name)  # retries on Windows while the file is open
+                    patiently(file.rename, bin_folder / name)  # retries on Windows while the file is open
             if create:
                 create()
             sync_folder(self._path.parent)

@@ -21,34 +21,34 @@ from pathlib import Path
 from streamweave_lab.connector_base.output_paths import COMPRESSED
 
 
-def _suffix(path: Path) -> str:
+def suffix_of(path: Path) -> str:
     """Return the suffix of the format together with that of a compression, such as ".csv.gz"."""
     return "".join(path.suffixes[-2:]) if path.suffix.lower() in COMPRESSED else path.suffix
 
 
 def _stem(path: Path) -> str:
-    return path.name.removesuffix(_suffix(path))
+    return path.name.removesuffix(suffix_of(path))
 
 
 def file_of_shard(path: Path, shard: int) -> Path:
     """Return the file of one of several shards, such as `rows.shard-3.jsonl`."""
-    return path.with_name(f"{_stem(path)}.shard-{shard}{_suffix(path)}")
+    return path.with_name(f"{_stem(path)}.shard-{shard}{suffix_of(path)}")
 
 
 def numbered_file(path: Path, number: int) -> Path:
     """Return a file such as `rows-000002.jsonl`; `path` itself for the number 0."""
-    return path.with_name(f"{_stem(path)}-{number:06}{_suffix(path)}") if number else path
+    return path.with_name(f"{_stem(path)}-{number:06}{suffix_of(path)}") if number else path
 
 
 def number_of(path: Path, file: Path) -> int:
     """Return the number in the name of a numbered file; 0 for any other name."""
-    digits = file.name.removeprefix(f"{_stem(path)}-").removesuffix(_suffix(path))
+    digits = file.name.removeprefix(f"{_stem(path)}-").removesuffix(suffix_of(path))
     return int(digits) if digits.isdecimal() and numbered_file(path, int(digits)).name == file.name else 0
 
 
 def spare_for_number(path: Path, writer: str, number: int) -> Path:
     """Return the name that `writer` gives to its finished file of this number, if the usual one is taken."""
-    return path.with_name(f"{_stem(path)}-{number:06}-{writer[:8]}{_suffix(path)}")
+    return path.with_name(f"{_stem(path)}-{number:06}-{writer[:8]}{suffix_of(path)}")
 
 
 def spare_file(path: Path, writer: str, line: int) -> Path:
@@ -56,14 +56,14 @@ def spare_file(path: Path, writer: str, line: int) -> Path:
 
     `writer` is the name of the sink in one run.
     """
-    return path.with_name(f"{_stem(path)}-{writer[:8]}-line-{line}{_suffix(path)}")
+    return path.with_name(f"{_stem(path)}-{writer[:8]}-line-{line}{suffix_of(path)}")
 
 
 def files_by_shard(path: Path) -> dict[Path, int | None]:
     """Return the files that are named like those of a sink for `path`, each with the shard in its name, or None."""
     shard = r"(?:\.shard-(\d+))?"
     numbered_or_spare = r"(?:-\d{6,}(?:-[0-9a-f]{8})?|-[0-9a-f]{8}-line-\d+)?"
-    pattern = re.compile(re.escape(_stem(path)) + shard + numbered_or_spare + re.escape(_suffix(path)))
+    pattern = re.compile(re.escape(_stem(path)) + shard + numbered_or_spare + re.escape(suffix_of(path)))
     shard_by_file: dict[Path, int | None] = {}
     for file in sorted(path.parent.iterdir()):
         match = pattern.fullmatch(file.name)
@@ -74,7 +74,7 @@ def files_by_shard(path: Path) -> dict[Path, int | None]:
 
 def shards_with_notes(path: Path) -> list[int]:
     """Return the shards that have a hidden bookkeeping folder next to `path`, also if they have no finished file."""
-    pattern = re.compile(rf"\.{re.escape(_stem(path))}\.shard-(\d+){re.escape(_suffix(path))}\.commits")
+    pattern = re.compile(rf"\.{re.escape(_stem(path))}\.shard-(\d+){re.escape(suffix_of(path))}\.commits")
     return sorted(int(match[1]) for file in path.parent.iterdir() if (match := pattern.fullmatch(file.name)))
 
 

@@ -20,10 +20,12 @@ from typing import Any, Self
 
 from streamweave_lab.connector_base.checks import check_folder, folder_for
 from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.driver.handover import states_of_writers
 from streamweave_lab.connector_base.lineage import TakenBack
 from streamweave_lab.connector_base.output_paths import Mode, check_mode_and_limits, local_path
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.records.source import RecordSource
+from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.file_names import (
     check_all_empty,
     file_of_shard,
@@ -32,9 +34,13 @@ from streamweave_lab.connectors.files.write.file_names import (
     shards_with_notes,
 )
 from streamweave_lab.connectors.files.write.own_files import OwnFiles
+from streamweave_lab.connectors.files.write.partitioned.notes import proven_files
+from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning, warn_of_braces
 from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.facts import Facts
+from streamweave_lab.graph.facts import Facts, Read
+from streamweave_lab.graph.fields.expressions import col
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.on_columns import TakesColumns, as_rows
 from streamweave_lab.graph.placement import Placement
@@ -56,13 +62,30 @@ class FileSink(DestinationSink, TakesColumns):
     _stores_fields = True
     _cuts_files = False
     """Whether a file grows and shrinks under its name, so that only its first line always stays."""
+    _has_spools = False
+    """Whether rows wait in hidden staging files, until their file is whole."""
+    _usual_suffix = ""
+    _partitioning: Partitioning | None = None
+    """Set by `partition_by=`. `path` is then its anchor."""
 
     def __init__(
-        self, name: str, path: str | os.PathLike[str], mode: Mode, max_bytes: int | None, max_seconds: Duration | None
+        self,
+        name: str,
+        path: str | os.PathLike[str],
+        mode: Mode,
+        max_bytes: int | None,
+        max_seconds: Duration | None,
+        partition_by: str | Sequence[str] | None = None,
     ) -> None:
         super().__init__(name)
         max_seconds = seconds_if_duration(self, "max_seconds", max_seconds)
         self.path = local_path(self, path)
+        if partition_by is None:
+            warn_of_braces(self, self.path)
+        else:
+            self._partitioning = Partitioning(self, self.path, partition_by, self._usual_suffix)
+            self.partition_by = self._partitioning.names
+            self.path = self._partitioning.anchor
         self.mode = mode
         self.max_bytes = max_bytes
         self.max_seconds = max_seconds
@@ -76,7 +99,28 @@ class FileSink(DestinationSink, TakesColumns):
         """The shard in the name of this copy's files; None if the sink runs in one place."""
 
     def __streamweave_facts__(self) -> Facts:
-        return Facts(reads=(), file=self.path)
+        names = self._partitioning.names if self._partitioning else ()
+        return Facts(reads=tuple(Read(col(name)) for name in names), file=self.path)
+
+    def advanced(self, frontier: float) -> None:
+        """Finish the files of the partitions that event time has passed."""
+        if self._partitioning is not None:
+            destination: Any = self._driver._destination
+            destination.parts.periods.frontier = frontier
+            if destination.parts.periods.may_have_ended:
+                self._driver.look_soon()
+
+    def restore(self, state: dict[str, Any]) -> None:
+        """Continue from a checkpoint. Raises: StateError if that has other partitions."""
+        identity = self._partitioning.identity if self._partitioning else None
+        for saved in states_of_writers(state):
+            mark = saved["layout"] if isinstance(saved.get("layout"), dict) else saved
+            if mark.get("partitions") != identity:
+                raise StateError(
+                    f"{self!r} was begun with another partition_by= or path; resume with the former ones, or give the "
+                    f"sink a new name and path"
+                )
+        super().restore(state)
 
     def among_shards(self, shards: frozenset[int]) -> Self:
         """Return a sink that knows on which shards it runs, so that `mode` also applies to old files of others."""
@@ -97,6 +141,8 @@ class FileSink(DestinationSink, TakesColumns):
         """Return why a run that is not resumed cannot write here, or "" if it can."""
         if self.mode != "new":
             return ""
+        if self._partitioning is not None:
+            return check_all_empty(self._old_files())
         alike = self._files_named_alike()
         # Earlier releases kept no proof for some of their files, and a second run must not double those rows.
         doubtful = [file for file in self._doubtful(alike) if alike[file].is_from_earlier_release()]
@@ -120,22 +166,49 @@ class FileSink(DestinationSink, TakesColumns):
 
         The lowest shard, or a sink in one place, also calls it for each former copy that does not run now.
         """
-        sinks = [self]
         with explain_errors(self._full_path(), "written"):
-            current = self._placement.shards if self._placement and self._shard is not None else ()
-            if self._shard == min(current, default=None):  # in one place, both are None
-                path_without_shard = self._as_it_was_on(None)._full_path()
-                # The former copies may be the one without a shard, and those that have left a bookkeeping folder.
-                known = (None, *shards_with_notes(path_without_shard))
-                former = [shard for shard in known if shard != self._shard and shard not in current]
-                sinks += map(self._as_it_was_on, former)
-            results = [take_back(sink) for sink in sinks]
+            results = [take_back(sink) for sink in self._with_former_copies()]
         reasons_for_kept_rows = [reason for result in results for reason in result.kept]
         return TakenBack(sum(result.rows for result in results), reasons_for_kept_rows)
 
+    def _with_former_copies(self) -> list[Self]:
+        """Return this copy. The lowest shard, or a sink in one place, adds the copies that do not run now."""
+        current = self._placement.shards if self._placement and self._shard is not None else ()
+        if self._shard != min(current, default=None):  # in one place, both are None
+            return [self]
+        return [self, *(each for each in self._known_copies() if each._shard not in (self._shard, *current))]
+
+    def _known_copies(self) -> list[Self]:
+        """Return the copy without a shard, and those that have left a bookkeeping folder."""
+        without_shard = self._as_it_was_on(None)
+        return [without_shard, *map(self._as_it_was_on, shards_with_notes(without_shard._full_path()))]
+
     def _check_before_replacing(self) -> None:
-        """Raise FileExistsError if `mode` would refuse the files. This is asked before a running graph is replaced."""
+        """Raise FileExistsError if `mode` would refuse the output. This is asked before a running graph is replaced."""
         self._check_mode()
+        if not self._has_spools:
+            return
+        destination: Any = self.destination()
+        if self.mode == "new" and destination.spools.has_rows_left():  # they become a file when that run ends
+            raise FileExistsError(
+                f'{self!r}: the running graph has rows for {self.path}; use mode="append" or mode="replace", or resume '
+                f"that run"
+            )
+
+    def _was_continued(self, writer: str) -> bool:
+        """Return whether an earlier start, which then failed, has already finished the files of `writer`.
+
+        A *writer* is the name under which this sink writes in one run. This one is from a former run.
+        """
+        if not self._has_spools:
+            return False
+        counts = Counts(self._full_path()).read()  # how much each current writer has written, by name
+        # Such a start has put its own writer in the place of the former one, and has written nothing.
+        return bool(counts) and writer not in counts and not any(counts.values())
+
+    def _place_written_to(self) -> str:
+        """Return a text that differs if this sink is given other files."""
+        return super()._place_written_to() + (repr(self._partitioning.identity) if self._partitioning else "")
 
     def _adds_rows(self) -> bool:
         """Return whether a run that is not resumed adds its rows to those of an earlier one."""
@@ -167,10 +240,15 @@ class FileSink(DestinationSink, TakesColumns):
 
     def _old_files(self) -> list[Path]:
         """Return the existing files to which `mode` applies."""
+        if self._partitioning is not None:
+            return [file for sink in self._with_former_copies() for file in proven_files(sink)]
         return [file for file, own in self._files_named_alike().items() if own.has(file)]
 
     def _files_to_clear(self) -> list[Path]:
         """Return the files that a run deletes when it begins, unless it appends. Warn of similar ones that stay."""
+        if self._partitioning is not None:
+            self._warn_of_other_files(self._partitioning.pattern())
+            return self._old_files()
         alike = self._files_named_alike()
         if problem := self._cannot_prove(self._doubtful(alike)):
             self.tell("data.files_left", problem, "warning")
@@ -178,6 +256,18 @@ class FileSink(DestinationSink, TakesColumns):
         for file in files:
             alike[file].adopt(file)
         return files
+
+    def _warn_of_other_files(self, pattern: str) -> None:
+        """Warn of files among the partitions that no copy of this sink has written."""
+        if self._placement and self._shard not in (None, min(self._placement.shards, default=None)):
+            return
+        found = set(self._full_path().parent.glob(pattern))
+        others = found.difference(*map(proven_files, self._known_copies()))
+        # Other shards may be replacing their files at this moment, so look twice.
+        if others := {file for file in others if file.is_file()}:
+            others = others.difference(*map(proven_files, self._known_copies()))
+        if problem := self._cannot_prove(sorted(others)):
+            self.tell("data.files_left", problem, "warning")
 
     def _files_named_alike(self) -> dict[Path, OwnFiles]:
         """Return the files that may be this copy's job, each with the object that can prove it."""

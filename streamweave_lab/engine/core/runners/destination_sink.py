@@ -25,6 +25,7 @@ from streamweave_lab.engine.core.interfaces import BUSY, IDLE, Activity, Turns
 from streamweave_lab.engine.core.runners.pending_calls import CallWatch
 from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.graph.items.moments import Ledger
+from streamweave_lab.graph.own_names import users_hook
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.destination_sink import DestinationSink
@@ -64,6 +65,8 @@ class DestinationRunner(SelectiveRunner):
     def __init__(self, core: Turns, index: int, node: DestinationSink) -> None:
         super().__init__(core, index, node)
         self._unwritten = Ledger()
+        # A file sink does not mind if it gets a watermark only after some later rows.
+        self._ignores_watermarks |= users_hook(node, ("advanced",)) is None
 
     def turn_ended(self, taken: int, seconds: float, now: float) -> None:
         """Account for a turn, and for the writes since the last one."""

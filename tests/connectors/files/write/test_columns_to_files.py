@@ -24,7 +24,7 @@ def odd_table(seed, rows=600):
     chance = random.Random(seed)
 
     def column(draw, kind=None):
-        share = chance.choice([0, 0.2])
+        share = 0.2 * (seed % 2)
         return pa.array([None if chance.random() < share else draw() for _ in range(rows)], kind)
 
     def moment():
@@ -39,6 +39,9 @@ def odd_table(seed, rows=600):
             "bits": column(lambda: struct.unpack("d", chance.randbytes(8))[0]),
             'a "text"': column(lambda: chance.choice(TEXTS)),
             "long": column(lambda: "x" * chance.choice([31, 32, 255, 256] * 9 + [65_535, 65_536]), pa.large_string()),
+            "code": column(lambda: chance.choice(["ab\0", "äb"])),
+            "medium": column(lambda: "y" * chance.randrange(30, 65)),
+            "same": column(lambda: -200),
             "float": column(lambda: chance.uniform(-1, 1) * 10 ** chance.randrange(-5, 12)),
             "single": column(lambda: chance.random() * 1000, pa.float32()),
             "bool": column(lambda: chance.random() < 0.5),
@@ -58,7 +61,7 @@ def columns_of(table):
 
 
 @pytest.mark.parametrize("kind", [CSVFile, JSONLinesFile, ParquetFile])
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(2))
 def test_columns_are_encoded_into_the_bytes_of_their_rows(tmp_path, kind, seed):
     table = odd_table(seed)
     for part in (table, *(table.select([name]) for name in table.column_names)):
@@ -66,7 +69,7 @@ def test_columns_are_encoded_into_the_bytes_of_their_rows(tmp_path, kind, seed):
         assert sink.destination().rows_of_columns(columns) == list(map(sink.destination().row, columns))
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(2))
 def test_a_parquet_file_has_the_values_and_the_given_types_of_its_input(tmp_path, seed):
     table = odd_table(seed)
     drive = Drive(ParquetFile("out", tmp_path / "out", table.schema))
@@ -121,3 +124,10 @@ def test_a_file_from_columns_is_cut_back_to_a_checkpoint(tmp_path, is_killed):
     drive.node.restore(state)
     drive.batch(table[250:].to_pylist()).finish()
     assert pq.read_table(path)["int"] == table["int"]
+
+
+def test_cells_that_look_like_the_start_of_a_staged_row_stay_cells(tmp_path):
+    # Such a row has a length in four bytes, and then 0x91. The first of these seems to end where the second begins.
+    rows = [{"a": b"\0\0\0\x01\x91" * (n % 2 + n // 9000)} for n in range(10_000)]
+    Drive(ParquetFile("out", tmp_path / "out")).batch(rows).finish()
+    assert pq.read_table(tmp_path / "out").to_pylist() == rows

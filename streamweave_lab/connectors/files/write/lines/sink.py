@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import is_dataclass
 from itertools import chain
 from json import JSONEncoder
@@ -31,7 +31,12 @@ from streamweave_lab.connectors.files.write.lines.journal import LinesJournal
 from streamweave_lab.connectors.files.write.lines.lengths import cut_back
 from streamweave_lab.connectors.files.write.lines.moved_files import has_mark
 from streamweave_lab.connectors.files.write.lines.record import Record
+from streamweave_lab.connectors.files.write.lines.staged import LinesFormat
 from streamweave_lab.connectors.files.write.own_files import OwnFiles
+from streamweave_lab.connectors.files.write.partitioned.destination import PartitionDestination
+from streamweave_lab.connectors.files.write.partitioned.journal import PartitionJournal
+from streamweave_lab.connectors.files.write.partitioned.spools import PartitionSpools
+from streamweave_lab.connectors.files.write.spooled.spools import Limits
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
@@ -68,6 +73,9 @@ class JSONLinesFile(FileSink):
     lines. Other programs must not add lines, because a resume may remove those. Windows cannot rename a file that a
     reader has open, so there it grows beyond its limit meanwhile, and the event `sink.file_changed` warns.
 
+    **Partitions.** With `partition_by`, each value of these fields has its own files, as for `ParquetFile`. The rows
+    keep these fields. Such a file appears only when it is whole.
+
     **On shards** the lines are a part of the checkpoint, and are written right after its commit. If the items come
     from several shards, each has a file of its own, such as `rows.shard-3.jsonl`; `rows*.jsonl` has each line once.
     With `max_bytes` or `max_seconds`, a file has its number from the start, and is complete when the next one exists.
@@ -79,6 +87,7 @@ class JSONLinesFile(FileSink):
     """
 
     _cuts_files = True
+    _usual_suffix = ".jsonl"
 
     def __init__(
         self,
@@ -89,14 +98,19 @@ class JSONLinesFile(FileSink):
         max_bytes: int | None = None,
         max_seconds: Duration | None = None,
         allow_nan: bool = True,
+        partition_by: str | Sequence[str] | None = None,
     ) -> None:
-        super().__init__(name, path, mode, max_bytes, max_seconds)
+        super().__init__(name, path, mode, max_bytes, max_seconds, partition_by)
+        self._has_spools = partition_by is not None
         self.allow_nan = allow_nan
         if self.path.suffix.lower() in COMPRESSED:
             raise GraphError(f"{self!r} writes plain text, so {self.path} must not end in {self.path.suffix}")
 
     def destination(self) -> Destination:
         """Return the files of one run. Nothing is opened yet."""
+        if self._partitioning is not None:
+            limits = Limits(self.max_bytes, None, self.max_seconds)
+            return PartitionDestination(self, PartitionSpools(self, self._partitioning, LinesFormat(self), limits))
         return LinesDestination(self)
 
     def reopen(self) -> None:
@@ -174,4 +188,6 @@ class JSONLinesFile(FileSink):
 
     def _undoable(self, destination: Any) -> Undoable | None:
         """Return the writer that the base class uses outside a cluster. Its lines can be undone by a resume."""
+        if self._partitioning is not None:
+            return PartitionJournal(self, destination)
         return LinesJournal(self, destination)

@@ -13,7 +13,8 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterator
+from array import array
+from collections.abc import Collection, Iterator, MutableSequence
 from contextlib import suppress
 from itertools import chain, pairwise, zip_longest
 from struct import Struct
@@ -78,7 +79,7 @@ class ArrowFormat:
         self.schema = columns.serialize().to_pybytes(), self._given_text, *_first_width(self.schema)
         return row
 
-    def rows_of_columns(self, columns: Any) -> list[bytes]:
+    def rows_of_columns(self, columns: Any) -> MutableSequence[bytes]:
         """Return what `row` would for each row, and learn the same types. Raises: NeedsRows."""
         from streamweave_lab.connectors.files.write.on_columns.packed import learned, packed_rows
 
@@ -231,7 +232,7 @@ def _batches_in(spool: IO[bytes], columns: Any, *, are_trimmed: bool) -> Iterato
             yield pa.record_batch(arrays, schema=columns)
 
 
-def _unpacked_at_once(data: bytes, starts: list[int], columns: Any) -> list[Any] | None:
+def _unpacked_at_once(data: bytes, starts: array[int], columns: Any) -> list[Any] | None:
     """Return the columns of many rows of simple types, if NumPy is installed; otherwise None."""
     if len(starts) >= _FEWEST_IN_COLUMNS:
         with suppress(ImportError):
@@ -242,10 +243,16 @@ def _unpacked_at_once(data: bytes, starts: list[int], columns: Any) -> list[Any]
     return None
 
 
-def _blocks_in(spool: IO[bytes]) -> Iterator[tuple[bytes, list[int]]]:
+def _blocks_in(spool: IO[bytes]) -> Iterator[tuple[bytes, array[int]]]:
     """Yield blocks of whole rows, each with the offsets at which its rows begin and the last one ends."""
     while data := spool.read(BLOCK):
-        bounds = [end := 0]
+        bounds = array("q", [0])
+        if len(data) >= BLOCK // 16:
+            with suppress(ImportError):  # NumPy is optional
+                from streamweave_lab.connectors.files.write.on_columns.packed import first_bounds
+
+                bounds = first_bounds(data)
+        end = bounds[-1]
         last_start = len(data) - _LENGTH_BYTES
         while end <= last_start and (length := _length_at(data, end)[0]):
             end += _LENGTH_BYTES + length

@@ -7,6 +7,7 @@ the object that encodes them, whose class is imported late because it needs pyar
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from typing import Any, ClassVar
 
 from streamweave_lab.connector_base.output_paths import Mode, check_suffix
@@ -34,8 +35,9 @@ class _ColumnarFile(TableFile):
         max_rows: int | None = None,
         max_bytes: int | None = None,
         max_seconds: Duration | None = None,
+        partition_by: str | Sequence[str] | None = None,
     ) -> None:
-        super().__init__(name, path, mode, max_bytes, max_rows, max_seconds)
+        super().__init__(name, path, mode, max_bytes, max_rows, max_seconds, partition_by)
         self.schema = schema
         self.compression = compression
         # Refuse every suffix of a compression, such as .gz.
@@ -48,6 +50,10 @@ class _ColumnarFile(TableFile):
             self._format()  # reports a bad schema or a missing pyarrow now, and not in the run
         except (TypeError, ValueError) as error:
             raise GraphError(f"{self!r}: the schema cannot be used: {error}") from None
+
+    def _in_folders(self) -> Sequence[str]:
+        """Return the fields that files leave out. pandas cannot read a column that its folder has too."""
+        return () if self._partitioning is None else self._partitioning.in_folders
 
 
 class ParquetFile(_ColumnarFile):
@@ -67,6 +73,11 @@ class ParquetFile(_ColumnarFile):
     `rows-000001.parquet` and so on. Without them the file appears at the end of the run. Each shard has its own files.
     `compression` is "zstd", "snappy", "gzip", "brotli", "lz4" or None.
 
+    **Partitions.** `partition_by` names one or more fields. `path` is then a folder, and rows go to Hive folders in it,
+    such as `day=2024-03-01/part-000001.parquet`, without these fields. Or `path` has the fields in braces, as in
+    "sales-{day}.parquet". The limits apply to each file. A file for a date or a time is finished once event time has
+    passed it, and late rows get a further file. An item whose value cannot name a folder leaves by the port `error`.
+
     `mode` says what a run that is not resumed does with the sink's own files: "new" refuses them, "append" adds
     numbered files next to them, and "replace" deletes them. Other files with similar names stay.
 
@@ -74,12 +85,13 @@ class ParquetFile(_ColumnarFile):
     a URL or a setting that cannot work.
     """
 
+    _usual_suffix = ".parquet"
     _compressions = ("zstd", "snappy", "gzip", "brotli", "lz4", None)
 
     def _format(self) -> RowFormat:
         with needing("ParquetFile", "tables"):
             from streamweave_lab.connectors.files.write.spooled.arrow_format import ParquetFormat
-        return ParquetFormat(self.schema, self.compression)
+        return ParquetFormat(self.schema, self.compression, self._in_folders())
 
 
 class ArrowFile(_ColumnarFile):
@@ -88,9 +100,10 @@ class ArrowFile(_ColumnarFile):
     Items, settings and errors are those of `ParquetFile`, except that `compression` is "zstd", "lz4" or None.
     """
 
+    _usual_suffix = ".arrow"
     _compressions = ("zstd", "lz4", None)
 
     def _format(self) -> RowFormat:
         with needing("ArrowFile", "tables"):
             from streamweave_lab.connectors.files.write.spooled.arrow_format import ArrowFormat
-        return ArrowFormat(self.schema, self.compression)
+        return ArrowFormat(self.schema, self.compression, self._in_folders())

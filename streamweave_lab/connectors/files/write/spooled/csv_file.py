@@ -59,11 +59,16 @@ class CSVFile(TableFile):
     compression) or `max_seconds` the files are `rows-000001.csv` and so on, each with a header. Without them the file
     appears at the end of the run. Each shard has its own files, such as `rows.shard-3.csv`.
 
+    **Partitions.** With `partition_by`, each value of these fields has its own files, as for `ParquetFile`. The rows
+    keep these fields. A folder such as "sales.csv.gz" gets compressed files.
+
     `mode` says what a run that is not resumed does with the sink's own files: "new" refuses them, "append" adds
     numbered files next to them, and "replace" deletes them. Other files with similar names stay.
 
     Raises: FileNotFoundError if the folder does not exist; GraphError for a URL or a setting that cannot work.
     """
+
+    _usual_suffix = ".csv"
 
     def __init__(
         self,
@@ -79,8 +84,9 @@ class CSVFile(TableFile):
         max_rows: int | None = None,
         max_bytes: int | None = None,
         max_seconds: Duration | None = None,
+        partition_by: str | Sequence[str] | None = None,
     ) -> None:
-        super().__init__(name, path, mode, max_bytes, max_rows, max_seconds)
+        super().__init__(name, path, mode, max_bytes, max_rows, max_seconds, partition_by)
         check_suffix(self, self.path, (".gz", ".bz2", ".xz", ".zst"), "use .gz, .bz2, .xz or .zst")
         if delimiter is None:
             delimiter = "\t" if ".tsv" in map(str.lower, self.path.suffixes) else ","

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from dataclasses import astuple
 from functools import cached_property, partial
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from streamweave_lab.connector_base.destination import Pending, Written
@@ -40,35 +41,18 @@ class _Piece(NamedTuple):
     """Whether the file is finished after these rows."""
 
 
-class SpoolDestination:
-    """Writes the files of one shard. The sink calls the public methods, which are those of a `Destination`.
-
-    `spools` does the work on the staging files, and knows the format and the limits of a file.
-    """
+class SpoolWriter:
+    """What the destinations with and without partitions share."""
 
     can_refuse = False  # `write` rejects no row, so the sink need not keep the items
 
     def __init__(self, sink: FileSink, spools: Spools) -> None:
         self._sink = sink
         self.spools = spools
-        self.row = spools.format.row
-        """Returns an item as a spool keeps it."""
-        self.rows_of_columns = spools.format.rows_of_columns
-        self._pieces: list[_Piece] = []
-        """The pieces that may not be written yet."""
         self._placed_rows = 0
         """How many rows `layout` has put into pieces so far."""
-        self._placed_pieces = 0
-        self._written_pieces = 0
-        """The number of the last piece that `write` has finished."""
         self._has_begun = False
         self._has_ended = False
-
-    @cached_property
-    def _part(self) -> Part:
-        """The number, size and age of the file to which the next row goes."""
-        with explain_errors(self.spools.path, "written"):
-            return self.spools.first_part()
 
     def check(self) -> None:
         """Raise an exception if the files cannot be written, are in use, or hold rows that must not be lost."""
@@ -86,6 +70,44 @@ class SpoolDestination:
 
     def close(self) -> None:
         """Do nothing: no file stays open."""
+
+    def _begin_writing(self, pending: Pending) -> PieceWriter:
+        if not (pending.begun or self._has_begun):  # the writer's first write applies the sink's `mode` to old files
+            with explain_errors(self.spools.path, "written"):
+                self.spools.begin(pending.writer)
+            self._has_begun = True
+        return PieceWriter(self._sink, self.spools.path, pending.writer)
+
+    def _write_at(self, piece_writer: PieceWriter, number: int, spool: Path, offset: int, rows: bytes) -> None:
+        if not piece_writer.write(number, spool, offset, rows):
+            raise StateError(
+                f"{self._sink!r}: rows are missing in {spool}; give all workers the same folder, or start the run "
+                f"anew if that file was deleted"
+            )
+
+
+class SpoolDestination(SpoolWriter):
+    """Writes the files of one shard. The sink calls the public methods, which are those of a `Destination`.
+
+    `spools` does the work on the staging files, and knows the format and the limits of a file.
+    """
+
+    def __init__(self, sink: FileSink, spools: Spools) -> None:
+        super().__init__(sink, spools)
+        self.row = spools.format.row
+        """Returns an item as a spool keeps it."""
+        self.rows_of_columns = spools.format.rows_of_columns
+        self._pieces: list[_Piece] = []
+        """The pieces that may not be written yet."""
+        self._placed_pieces = 0
+        self._written_pieces = 0
+        """The number of the last piece that `write` has finished."""
+
+    @cached_property
+    def _part(self) -> Part:
+        """The number, size and age of the file to which the next row goes."""
+        with explain_errors(self.spools.path, "written"):
+            return self.spools.first_part()
 
     def layout(self, pending: Pending) -> tuple[Any, ...]:
         """Give the new rows their places. Return what a checkpoint saves: all pieces, and the state after them."""
@@ -130,11 +152,7 @@ class SpoolDestination:
         spools = self.spools
         writer = pending.writer
         pieces, schema, *_ = pending.layout
-        piece_writer = PieceWriter(self._sink, spools.path, writer)
-        if not (pending.begun or self._has_begun):  # the writer's first write applies the sink's `mode` to old files
-            with explain_errors(spools.path, "written"):
-                spools.begin(writer)
-            self._has_begun = True
+        piece_writer = self._begin_writing(pending)
         for piece in map(_Piece._make, pieces):
             if not piece_writer.has(piece.number):  # it is not counted yet
                 self._write_rows(piece_writer, pending, piece)
@@ -158,8 +176,4 @@ class SpoolDestination:
     def _write_rows(self, piece_writer: PieceWriter, pending: Pending, piece: _Piece) -> None:
         spool = self.spools.spool(pending.writer, piece.file)
         rows = b"".join(pending.rows[piece.start - pending.first : piece.end - pending.first])
-        if not piece_writer.write(piece.number, spool, piece.offset, rows):
-            raise StateError(
-                f"{self._sink!r}: rows are missing in {spool}; give all workers the same folder, or start the run "
-                f"anew if that file was deleted"
-            )
+        self._write_at(piece_writer, piece.number, spool, piece.offset, rows)

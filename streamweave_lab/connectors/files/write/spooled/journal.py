@@ -12,6 +12,7 @@ or keeps them.
 
 from __future__ import annotations
 
+from abc import abstractmethod
 from collections.abc import Callable
 from dataclasses import asdict
 from typing import Any
@@ -22,14 +23,76 @@ from streamweave_lab.connector_base.lineage import GivenUp, TakenBack, new_write
 from streamweave_lab.connector_base.undoable import Mark, Undoable
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.growing_file import GrowingFile
-from streamweave_lab.connectors.files.write.spooled.destination import SpoolDestination
+from streamweave_lab.connectors.files.write.spooled.destination import SpoolWriter
 from streamweave_lab.connectors.files.write.spooled.recovery import Recovery
 from streamweave_lab.connectors.files.write.spooled.spools import Part, Spools
-from streamweave_lab.connectors.files.write.spooled.taking_back import take_back_files
+from streamweave_lab.connectors.files.write.spooled.taking_back import return_writer, take_back_files
 from streamweave_lab.state.file_errors import explain_errors
 
 
-class SpoolJournal(Undoable):
+class LockedSpools(Undoable):
+    """What the journals with and without partitions share: the checks, the lock and the saved schema."""
+
+    def __init__(self, sink: FileSink, spools: Spools) -> None:
+        self._sink = sink
+        self._spools = spools
+        self._writer = new_writer(sink)
+        self._lock_file: GrowingFile | None = None
+        """An empty file whose lock keeps other runs out; None while it is not held."""
+        self._schema: Any = None
+        """The schema that is saved next to the spool. It fits all rows that were appended."""
+        self._has_begun = False
+
+    def check(self, mark: Mark | None) -> None:
+        """Raise an exception if the files cannot be written, are in use, or do not fit the sink's `mode` or `mark`."""
+        if mark is None:
+            SpoolWriter(self._sink, self._spools).check()  # a new run needs the same checks as in a cluster
+        else:
+            self._spools.check_access(self._sink.name)
+            with explain_errors(self._spools.path, "read"):
+                self._check_mark(mark)
+
+    def check_taking_back(self, mark: Mark) -> None:
+        """Adopt the columns of a savepoint's `mark`. Raises: StateError if the sink was given others."""
+        self._spools.restore_schema(mark["schema"])
+
+    def close(self) -> None:
+        """Make a file of the rows so far, because this run may never be resumed, and release the files."""
+        has_begun = self._has_begun
+        self._has_begun = False  # so that a second call writes nothing
+        try:
+            if has_begun:
+                self._finish_all()
+        finally:
+            self._release()
+
+    def _acquire_lock(self) -> None:
+        if self._lock_file is None:
+            with explain_errors(self._spools.path, "written"):
+                self._spools.counts.folder.mkdir(exist_ok=True)  # the sink's hidden folder
+            self._lock_file = GrowingFile(self._spools.lock, self._sink.name)
+
+    def _release(self) -> None:
+        lock = self._lock_file
+        self._lock_file = None
+        if lock is not None:
+            lock.close()
+
+    def _save_schema(self) -> None:
+        if (schema := self._spools.format.schema) is not self._schema:
+            self._spools.save_schema(self._writer, schema)
+            self._schema = schema
+
+    @abstractmethod
+    def _check_mark(self, mark: Mark) -> None:
+        """Raise StateError if the files do not fit the mark of a checkpoint."""
+
+    @abstractmethod
+    def _finish_all(self) -> None:
+        """Make files of all rows."""
+
+
+class SpoolJournal(LockedSpools):
     """Appends rows to a spool at once. Making a file of a full spool is a chore.
 
     `spools` knows the paths, the format and the size limits of the sink's files, and converts a spool into a file.
@@ -37,31 +100,15 @@ class SpoolJournal(Undoable):
     """
 
     def __init__(self, sink: FileSink, spools: Spools) -> None:
-        self._sink = sink
-        self._spools = spools
-        self._writer = new_writer(sink)
+        super().__init__(sink, spools)
         self._part = Part(0)  # `begin` or `go_back` sets the real one
-        self._lock_file: GrowingFile | None = None
-        """An empty file whose lock keeps other runs out; None while it is not held."""
         self._spool_file: GrowingFile | None = None
         """The spool of `_part`; None until it is needed."""
-        self._schema: Any = None
-        """The schema that is saved next to the spool. It fits all rows that were appended."""
         self._overflow: list[bytes] = []
         """Appended rows that wait for the next spool."""
         self._is_full = False
         """Whether the spool must become a file before any further row is written."""
-        self._has_begun = False
         self._has_ended = False
-
-    def check(self, mark: Mark | None) -> None:
-        """Raise an exception if the files cannot be written, are in use, or do not fit the sink's `mode` or `mark`."""
-        if mark is None:
-            SpoolDestination(self._sink, self._spools).check()  # a new run needs the same checks as in a cluster
-        else:
-            self._spools.check_access(self._sink.name)
-            with explain_errors(self._spools.path, "read"):
-                Recovery(self._sink, self._spools, mark).check()
 
     def begin(self) -> None:
         """Begin a new run. The sink's `mode` says whether the files of earlier runs are kept or replaced."""
@@ -86,22 +133,16 @@ class SpoolJournal(Undoable):
     def take_back(self, given_up: GivenUp) -> TakenBack:
         """Roll back to a savepoint: remove the later rows of this sink, and of shards on which it no longer runs."""
         # `given_up` describes the savepoint. The lambda is called for this sink, and for its copy on each such shard.
-        return self._sink._take_back_with(lambda sink: take_back_files(sink, given_up))
-
-    def check_taking_back(self, mark: Mark) -> None:
-        """Adopt the columns of a savepoint's `mark`. Raises: StateError if the sink was given others."""
-        self._spools.restore_schema(mark["schema"])
+        return self._sink._take_back_with(lambda sink: take_back_files(sink, given_up, return_writer))
 
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
         """Write the rows that fit into the present file. The chore that finishes that file writes the others.
 
         No row is refused, so the result is empty. Only other kinds of Undoable need `is_wanted`.
         """
-        if (schema := self._spools.format.schema) is not self._schema:
-            self._spools.save_schema(self._writer, schema)
-            self._schema = schema
+        self._save_schema()
         fitting = self._fill(pending.rows, start=0)
-        self._overflow = pending.rows[fitting:]
+        self._overflow = pending.rows[fitting:] if fitting < len(pending.rows) else []
         return Written()
 
     def look(self) -> None:
@@ -129,33 +170,20 @@ class SpoolJournal(Undoable):
             self._has_ended = True
             self._is_full = self._part.rows > 0 or self._part.number == 0
 
-    def close(self) -> None:
-        """Make a file of the rows so far, because this run may never be resumed, and release the files."""
-        has_begun = self._has_begun
-        self._has_begun = False  # so that a second call writes nothing
-        try:
-            if has_begun:
-                self._finish_files()  # the full ones
-                if self._part.rows:  # the last one, which is partly filled
-                    self.finish()
-                    self._finish_files()
-        finally:
-            self._release()
+    def _check_mark(self, mark: Mark) -> None:
+        Recovery(self._sink, self._spools, mark).check()
 
-    def _acquire_lock(self) -> None:
-        if self._lock_file is None:
-            with explain_errors(self._spools.path, "written"):
-                self._spools.counts.folder.mkdir(exist_ok=True)  # the sink's hidden folder
-            self._lock_file = GrowingFile(self._spools.lock, self._sink.name)
+    def _finish_all(self) -> None:
+        self._finish_files()  # the full ones
+        if self._part.rows:  # the last one, which is partly filled
+            self.finish()
+            self._finish_files()
 
     def _release(self) -> None:
-        lock = self._lock_file
-        self._lock_file = None
         try:
             self._close_spool()
         finally:
-            if lock is not None:
-                lock.close()
+            super()._release()
 
     def _open_spool(self) -> GrowingFile:
         if self._spool_file is None:
@@ -172,8 +200,11 @@ class SpoolJournal(Undoable):
     def _fill(self, rows: list[bytes], start: int) -> int:
         """Write the rows from the index `start` that fit into the present file. Return the index after them."""
         part = Part(**vars(self._part))  # a copy, so that a failed write counts nothing
-        end, is_full = part.add_fitting(rows, start, self._spools.limits, self._sink.clock.wall())
-        data = b"".join(rows[start:end])
+        now = self._sink.clock.wall()
+        end, is_full = len(rows), False
+        if (data := part.add_joined(rows, self._spools.limits, now)) is None:
+            end, is_full = part.add_fitting(rows, start, self._spools.limits, now)
+            data = b"".join(rows[start:end])
         self._open_spool().append(data)
         part.checksum = crc32(data, part.checksum or 0)
         self._part = part

@@ -39,6 +39,9 @@ class Recovery:
     Raises: StateError if the sink has other columns now, or a later run has begun to write here.
     """
 
+    _reopens_files = False
+    """Whether a numbered file is continued like file 0, although it has no later rows."""
+
     def __init__(self, sink: Node, spools: Spools, mark: Mark, *, last_file: int | None = None) -> None:
         """`spools` has the sink's staging files, its row `format`, and its `counts`: each writer's last finished file.
 
@@ -84,7 +87,7 @@ class Recovery:
                 self._file_path(number).unlink(missing_ok=True)
             elif self._file_path(number).exists():
                 self._warn(f"{self._file_path(number)} is not as this run wrote it, so it stays, with any rows in it")
-        for number in spools.numbers(writer):  # of the spools that exist
+        for number in self._spool_numbers():
             if number < saved_number:  # it was full before the checkpoint, and a crash has left it behind
                 spools.finish(writer, number, spools.format.schema)  # turns it into its file
             elif number > saved_number or not self.part.rows:
@@ -99,7 +102,7 @@ class Recovery:
         has_finished_numbered_file = self._last_file >= max(1, self.part.number)
         if not later_rows and not has_finished_numbered_file:  # there is nothing to keep
             return self.take_back()
-        spool_numbers = spools.numbers(writer)
+        spool_numbers = self._spool_numbers()
         if self._last_schema is None and later_rows:  # without their columns, the rows cannot become a file
             self._set_aside(spool_numbers)
             return later_rows
@@ -133,10 +136,13 @@ class Recovery:
     def _spool_path(self, number: int) -> Path:
         return self._spools.spool(self._writer, number)
 
+    def _spool_numbers(self) -> list[int]:
+        return self._spools.numbers(self._writer)
+
     def _count_later_rows(self) -> int:
         """Return how many rows were written after the checkpoint, in spools and in files."""
         first = self.part.number
-        last = max(first, self._last_file, *self._spools.numbers(self._writer))
+        last = max(first, self._last_file, *self._spool_numbers())
         in_saved_file = max(0, self._rows_in(first) - self.part.rows)
         return in_saved_file + sum(map(self._rows_in, range(first + 1, last + 1)))
 
@@ -216,7 +222,7 @@ class Recovery:
         self._own.adopt(path)
         self._spools.discard(self._writer, number)
         # A numbered file without later rows, as after a suspend, stays as its readers know it.
-        if number and self._rows_in(number) == self.part.rows:
+        if number and not self._reopens_files and self._rows_in(number) == self.part.rows:
             self.part = Part(number + 1)
             return
         replace_durably(self._spool_path(number), self._read_back())

@@ -14,7 +14,7 @@ spool and its file, but never half a file. Converting the spool again mends both
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, MutableSequence
 from dataclasses import dataclass
 from functools import partial
 from math import ceil, inf
@@ -31,6 +31,7 @@ from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.growing_file import check_can_create, check_free, replace_durably
 from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.connectors.files.write.own_files import OwnFiles
+from streamweave_lab.connectors.files.write.spooled.joined_rows import JoinedRows
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explain_errors
 from streamweave_lab.state.system_files import patiently, sync_file, sync_folder
@@ -48,7 +49,7 @@ class RowFormat(Protocol):
     def row(self, item: Any) -> bytes:
         """Return an item as a spool keeps it. Raises an exception if it does not fit."""
 
-    def rows_of_columns(self, columns: Any) -> list[bytes]:
+    def rows_of_columns(self, columns: Any) -> MutableSequence[bytes]:
         """Return what `row` would for each row of a `Columns`. Raises: NeedsRows, and then learns nothing."""
 
     def continued(self, schema: Any) -> Any | None:
@@ -94,6 +95,18 @@ class Part:
     checksum: int | None = 0
     """The CRC-32 of its rows, kept only outside a cluster. None if it is not known."""
 
+    def add_joined(self, rows: object, limits: Limits, now: float) -> bytes | None:
+        """Count rows that are still joined, and return their bytes, if they do not fill the file. Otherwise None."""
+        if not isinstance(rows, JoinedRows) or rows.joined is None:
+            return None
+        if self.size + len(rows.joined) > (limits.size or inf) or self.rows + len(rows) >= (limits.rows or inf):
+            return None
+        if not self.rows:
+            self.since = now
+        self.size += len(rows.joined)
+        self.rows += len(rows)
+        return rows.joined
+
     def add_fitting(self, rows: list[bytes], start: int, limits: Limits, now: float) -> tuple[int, bool]:
         """Count the rows from the index `start` that fit. Return the index after them, and whether the file is full."""
         if not self.rows:
@@ -127,6 +140,8 @@ class Spools:
         """Owns the hidden folder, and records there which writer is the current one, and how far it has come."""
         self.ledger = Ledger(self.path, keeps_all=sink._has_savepoints)
         """Records which writer has made which file, for a rollback to a savepoint."""
+        self.folder = self.counts.folder
+        """Where the spools and their schemas are."""
         self.lock = self.counts.folder / "lock"
         """The file that a run outside a cluster locks, to keep other runs out."""
 
@@ -176,11 +191,15 @@ class Spools:
 
     def spool(self, writer: str, number: int) -> Path:
         """Return the path of a spool."""
-        return self.counts.folder / f"{writer}-{number}.spool"
+        return self.folder / f"{writer}-{number}.spool"
 
     def numbers(self, writer: str) -> list[int]:
         """Return the numbers of the spools that exist."""
-        return sorted(int(file.stem.partition("-")[2]) for file in self.counts.folder.glob(f"{writer}-*.spool"))
+        return sorted(int(file.stem.partition("-")[2]) for file in self.folder.glob(f"{writer}-*.spool"))
+
+    def files_by_writer(self) -> dict[str, list[int]]:
+        """Return the numbers of the files that each writer has recorded."""
+        return self.ledger.numbers()
 
     def publish(
         self,
@@ -206,10 +225,7 @@ class Spools:
                 # If this worker hangs after the check, the other one's `discard` removes the draft, and renaming fails.
                 if not is_done():
                     target = self._claim_name(writer, number, draft)
-                    if is_counted:
-                        self.counts.raise_to(writer, number)
-                    if may_go_back(self._sink):  # the run has a store, so it may be rolled back one day
-                        self.ledger.add(writer, number)
+                    self._record(writer, number, is_counted=is_counted)
                     patiently(draft.replace, target)  # retries on Windows while a reader has the file open
                     sync_folder(target.parent)
             except FileNotFoundError:
@@ -217,6 +233,13 @@ class Spools:
                     raise
             finally:
                 draft.unlink(missing_ok=True)
+
+    def _record(self, writer: str, number: int, *, is_counted: bool) -> None:
+        """Record a file that is about to appear, for a resume or a rollback."""
+        if is_counted:
+            self.counts.raise_to(writer, number)
+        if may_go_back(self._sink):  # the run has a store, so it may be rolled back one day
+            self.ledger.add(writer, number)
 
     def _claim_name(self, writer: str, number: int, draft: Path) -> Path:
         """Return the name for a draft, and note it as the sink's own. It is a spare one if the usual one is taken."""
@@ -253,16 +276,16 @@ class Spools:
     def save_schema(self, writer: str, schema: Any) -> None:
         """Keep the columns next to the spools, because they may have been learned after the last checkpoint."""
         with explain_errors(self.path, "written"):
-            replace_durably(self.counts.folder / f"{writer}.schema", [msgpack.encode(schema)])
+            replace_durably(self.folder / f"{writer}.schema", [msgpack.encode(schema)])
 
     def saved_schema(self, writer: str) -> Any:
         """Return the columns that were saved last, or None."""
-        file = self.counts.folder / f"{writer}.schema"
+        file = self.folder / f"{writer}.schema"
         return _as_tuples(msgpack.decode(file.read_bytes())) if file.exists() else None
 
     def _of_others(self, writer: str, pattern: str) -> list[Path]:
         """Return the matching files of the hidden folder, except those of `writer` if that is not ""."""
-        return [file for file in self.counts.folder.glob(pattern) if not (writer and file.name.startswith(writer))]
+        return [file for file in self.folder.glob(pattern) if not (writer and file.name.startswith(writer))]
 
 
 def _as_tuples(value: Any) -> Any:

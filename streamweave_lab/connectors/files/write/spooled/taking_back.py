@@ -11,6 +11,7 @@ are removed last, so after a crash the rollback can be repeated.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import asdict
 from itertools import takewhile
 from typing import Any, cast
@@ -22,8 +23,11 @@ from streamweave_lab.connectors.files.write.spooled.destination import SpoolDest
 from streamweave_lab.connectors.files.write.spooled.recovery import Recovery
 from streamweave_lab.connectors.files.write.spooled.spools import Part, Spools
 
+ReturnWriter = Callable[[FileSink, str, dict[str, Any] | None, bool], int]
+"""A function like `return_writer`."""
 
-def take_back_files(sink: FileSink, given_up: GivenUp) -> TakenBack:
+
+def take_back_files(sink: FileSink, given_up: GivenUp, undo: ReturnWriter) -> TakenBack:
     """Roll back the files of one shard. Raises: OSError, StateError.
 
     `given_up` describes the rollback: it has the savepoint's state for each shard, and can tell when a writer began.
@@ -31,7 +35,7 @@ def take_back_files(sink: FileSink, given_up: GivenUp) -> TakenBack:
     """
     spools = _spools_of(sink)
     current_writers = spools.counts.read()
-    files_by_writer = spools.ledger.numbers()
+    files_by_writer = spools.files_by_writer()
     later_writers = given_up.later([*files_by_writer, *current_writers])  # began after the savepoint; the newest first
     saved_states = [state for shard, state in given_up.states if shard == sink._shard]
     if any(map(given_up.is_present, current_writers)):  # one began after this rollback, so that is done already
@@ -39,20 +43,25 @@ def take_back_files(sink: FileSink, given_up: GivenUp) -> TakenBack:
     if not all(map(given_up.is_ours, current_writers)):  # an unrelated run owns the files now
         reasons = [f"another run has written to {spools.path} since"] if later_writers or saved_states else []
         return TakenBack(rows=0, kept=reasons)
-    rows = 0
-    for writer in later_writers:
-        numbers = [*files_by_writer.get(writer, ()), *spools.numbers(writer)]
-        if numbers:  # return to the moment at which its first file was still empty
-            mark_at_start = {"writer": writer, "part": asdict(Part(number=min(numbers))), "schema": None}
-            rows += _return_to(sink, mark_at_start)
-    for state in saved_states:
-        # A shard saves a `Pending`, the rows that it has yet to write; only that has the key "first". Any other writer
-        # saves a mark.
-        mark = _complete_pending(sink, Pending(**state)) if "first" in state else state
-        rows += _return_to(sink, mark, keep=given_up.keeps_rows)
+    rows = sum(undo(sink, writer, None, False) for writer in later_writers)
+    rows += sum(undo(sink, writer_in(state), state, given_up.keeps_rows) for state in saved_states)
     # Stop old workers that may still be alive. `line` stands for the writers that begin after this rollback.
     spools.counts.end([*later_writers, *map(writer_in, saved_states)], successor=given_up.line)
     return TakenBack(rows)
+
+
+def return_writer(sink: FileSink, writer: str, state: dict[str, Any] | None, keep: bool) -> int:
+    """Remove or `keep` a writer's rows after its saved `state`; with None, all. Return how many were removed."""
+    if state is not None:
+        # A shard saves a `Pending`, the rows that it has yet to write; only that has the key "first". Any other writer
+        # saves a mark.
+        return _return_to(sink, _complete_pending(sink, Pending(**state)) if "first" in state else state, keep=keep)
+    spools = _spools_of(sink)
+    numbers = [*spools.files_by_writer().get(writer, ()), *spools.numbers(writer)]
+    if not numbers:
+        return 0
+    # Return to the moment at which its first file was still empty.
+    return _return_to(sink, {"writer": writer, "part": asdict(Part(number=min(numbers))), "schema": None})
 
 
 def _complete_pending(sink: FileSink, pending: Pending) -> dict[str, Any]:

@@ -1,0 +1,178 @@
+"""PartitionJournal: how a sink with `partition_by=` writes outside a cluster.
+
+As in `SpoolJournal`, rows go to their spools at once, and making files is a chore for the sink's thread. A spool is
+open only during a write, so any number of keys needs one open file.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import deque
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from math import inf
+from pathlib import Path
+from threading import Lock
+from typing import Any, cast
+from zlib import crc32
+
+from streamweave_lab.connector_base.destination import Pending, Written
+from streamweave_lab.connector_base.lineage import GivenUp, TakenBack
+from streamweave_lab.connector_base.undoable import Mark
+from streamweave_lab.connectors.files.write.file_sink import FileSink
+from streamweave_lab.connectors.files.write.partitioned.destination import PartitionDestination
+from streamweave_lab.connectors.files.write.partitioned.notes import add_line
+from streamweave_lab.connectors.files.write.partitioned.open_parts import Piece, with_bytes
+from streamweave_lab.connectors.files.write.partitioned.recovery import check_parts, recover_parts
+from streamweave_lab.connectors.files.write.partitioned.spools import PartitionSpools
+from streamweave_lab.connectors.files.write.spooled.journal import LockedSpools
+from streamweave_lab.connectors.files.write.spooled.taking_back import take_back_files
+from streamweave_lab.state.file_errors import explain_errors
+from streamweave_lab.state.system_files import sync_file, sync_folder
+
+
+class PartitionJournal(LockedSpools):
+    """Appends the rows of `destination` to the spools of their keys."""
+
+    _spools: PartitionSpools
+
+    def __init__(self, sink: FileSink, destination: PartitionDestination) -> None:
+        super().__init__(sink, destination.spools)
+        self._parts = destination.parts
+        self._full: deque[int] = deque()
+        """The spools that must become files."""
+        self._unsynced: dict[int, bool] = {}
+        """The spools that have rows which may not be on the disk, and whether their notes are new too."""
+        self._unsynced_lock = Lock()
+
+    def begin(self) -> None:
+        """Begin a new run. The sink's `mode` says whether the files of earlier runs are kept or replaced."""
+        self._acquire_lock()
+        with explain_errors(self._spools.path, "written"):
+            self._parts.next_number = self._spools.first_number()
+            self._spools.begin(self._writer)
+        self._has_begun = True
+
+    def go_back(self, mark: Mark, *, keep: bool) -> int:
+        """Take back or keep the rows and files from after `mark`. Return the number of rows."""
+        self._acquire_lock()
+        parts = self._parts
+        parts.restore(mark)
+        with explain_errors(self._spools.path, "written"):
+            rows, parts.by_key, parts.next_number = recover_parts(self._sink, self._spools, mark, keep=keep)
+        self._writer = mark["writer"]
+        self._has_begun = True
+        self.look()
+        return rows
+
+    def take_back(self, given_up: GivenUp) -> TakenBack:
+        """Roll back to a savepoint: remove the later rows of this sink, and of shards on which it no longer runs."""
+        return self._sink._take_back_with(lambda sink: take_back_files(sink, given_up, _return_writer))
+
+    def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
+        """Write all rows, or none."""
+        self._save_schema()
+        plan = self._parts.plan(pending.rows, self._sink.clock.wall())
+        try:
+            with explain_errors(self._spools.path, "written"):
+                for piece, data in with_bytes(plan, pending.rows):
+                    self._write(piece, data)
+                    plan[piece].checksum = crc32(data, plan[piece].checksum or 0)
+        except BaseException:
+            for piece in plan:
+                with suppress(OSError):
+                    os.truncate(self._spools.spool(self._writer, piece.number), piece.offset)
+            raise
+        self._parts.accept(plan)
+        self._finish_later(plan)
+        self.look()
+        return Written()
+
+    def look(self) -> None:
+        """Count the files as full that are old enough, and set `due` for the next one."""
+        now = self._sink.clock.wall()
+        self._finish_later(self._parts.end_old(now))
+        seconds = self._parts.deadline() - now
+        self.due = self._sink.clock.now() + seconds if seconds < inf else None
+
+    def next_chore(self) -> Callable[[], None] | None:
+        """Return the work of finishing the files that are full, or that event time has passed."""
+        if not self._sink._driver.unwritten:  # those rows may have come before the frontier
+            self._finish_later(self._parts.end_passed())
+        return self._finish_files if self._full else None
+
+    def mark(self) -> Mark:
+        """Return the columns, and how many rows each unfinished file has."""
+        return {"writer": self._writer, "schema": self._spools.format.schema} | self._parts.state()
+
+    def sync(self) -> None:
+        """Wait until all rows are on the disk."""
+        with self._unsynced_lock:
+            numbers = list(self._unsynced)
+        for number in numbers:
+            with self._unsynced_lock:
+                is_new = self._unsynced.pop(number, False)
+            try:
+                self._sync_spool(self._spools.spool(self._writer, number), with_note=is_new)
+            except BaseException:
+                self._note_unsynced(number, is_new=is_new)
+                raise
+        if numbers:
+            sync_folder(self._spools.folder)
+
+    def finish(self) -> None:
+        """Count all files as full, at the end of the input."""
+        self._finish_later(self._parts.end(self._parts.by_key))
+
+    def _check_mark(self, mark: Mark) -> None:
+        check_parts(self._sink, self._spools, mark)
+
+    def _finish_all(self) -> None:
+        self._full += (part.number for part in self._parts.by_key.values())  # they stay in the mark, for a resume
+        self._finish_files()
+
+    def _write(self, piece: Piece, data: bytes) -> None:
+        path = self._spools.spool(self._writer, piece.number)
+        if not piece.offset:
+            add_line(path.with_suffix(".note"), [piece.key], is_durable=False)
+        with path.open("r+b" if piece.offset else "wb") as spool:
+            spool.seek(piece.offset)
+            spool.write(data)
+        self._note_unsynced(piece.number, is_new=not piece.offset)
+
+    def _note_unsynced(self, number: int, *, is_new: bool) -> None:
+        with self._unsynced_lock:
+            self._unsynced[number] = is_new or self._unsynced.get(number, False)
+
+    def _sync_spool(self, spool: Path, *, with_note: bool) -> None:
+        for path in (spool, spool.with_suffix(".note")) if with_note else (spool,):
+            # A spool that is gone has become a file, which is on the disk.
+            with explain_errors(path, "written"), suppress(FileNotFoundError), path.open("r+b") as file:
+                sync_file(file)
+
+    def _finish_later(self, pieces: Iterable[Piece]) -> None:
+        self._full += (piece.number for piece in pieces if piece.is_last)
+
+    def _finish_files(self) -> None:
+        """Finish each full file. After an error, the next call does the rest."""
+        while self._full:
+            self._spools.finish(self._writer, self._full[0], self._schema or self._spools.format.schema)
+            with self._unsynced_lock:
+                self._unsynced.pop(self._full.popleft(), None)
+
+
+def _return_writer(sink: FileSink, writer: str, state: dict[str, Any] | None, keep: bool) -> int:
+    """Remove or `keep` a writer's rows after its saved `state`, and finish its files. Return how many were removed."""
+    destination = cast("PartitionDestination", sink.destination())
+    spools = destination.spools
+    mark = state or {"writer": writer, "schema": None, "open": [], "next": 0}
+    if "first" in mark:  # a shard's rows, which a crash may have kept it from writing
+        pending = Pending(**mark)
+        if spools.counts.read().get(writer, inf) < pending.layout["placed"]:
+            destination.write(pending._replace(begun=True))
+        mark = pending.layout | {"writer": writer}
+    rows, parts, _ = recover_parts(sink, spools, mark, keep=keep)
+    for part in parts.values():
+        spools.publish(writer, part.number, spools.format.schema)
+        spools.discard(writer, part.number)
+    return 0 if keep else rows

@@ -1,0 +1,153 @@
+"""Partitioning: where the rows of a sink with `partition_by=` go.
+
+A row's *key* is the escaped texts of those fields, with "/" between them. It fills in the sink's *template*:
+
+    path                partition_by     template                            anchor
+    out/sales           day              sales/day={day}/part.csv            out/sales
+    out/a-{day}.csv     day              a-{day}.csv                         out/a-{day}.csv
+    out/{shop}/a.csv    shop, day        {shop}/day={day}/a.csv              out/{shop}_a.csv
+
+The *anchor* takes the place of an ordinary sink's path: the template is relative to its folder, and the hidden folder
+is named after it. So that lies beside `sales`, and not inside, where Polars would take its files for data.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import warnings
+from collections.abc import Sequence
+from datetime import date, time
+from decimal import Decimal
+from functools import lru_cache
+from glob import escape
+from pathlib import Path
+
+from streamweave_lab.connector_base.output_paths import COMPRESSED
+from streamweave_lab.connectors.files.not_data import reason_by_name
+from streamweave_lab.connectors.files.partitions import MISSING
+from streamweave_lab.connectors.files.write.file_names import file_of_shard, suffix_of
+from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.items.plain_values import to_cell_value
+
+_PLACEHOLDER = re.compile(r"\{([^{}/\\]*)\}")
+_FIELD_NAME = re.compile(r"\w[\w .()+-]*")
+_UNSAFE = re.compile(r"(?i)[^\w.-]|^[._]|\.$|^(?=(?:null|con|prn|aux|nul|com\d|lpt\d)(?:\.|$)).")
+"""What is escaped. Readers skip names that begin with . or _, some take NULL for missing, and Windows has devices."""
+_EMPTY = "__EMPTY__"
+"""Stands for the empty text, except after "name=" in a folder's name."""
+_LONGEST_NAME = 220
+"""In bytes. File systems allow 255, and a name may get a shard, a number and a writer."""
+
+
+class Partitioning:
+    """The paths of a sink. `suffix` is that of its format. Raises: GraphError if `path` and `names` do not fit."""
+
+    def __init__(self, sink: object, path: Path, names: str | Sequence[str], suffix: str) -> None:
+        self.names = _checked_names(sink, names)
+        in_path = _PLACEHOLDER.findall(str(path))
+        if unknown := [name for name in in_path if name not in self.names]:
+            raise GraphError(
+                f"{sink!r}: its path has {{{unknown[0]}}}, which is not in partition_by=; braces take only the name "
+                f"of such a field, so add it there, or calculate it first with sw.Assign"
+            )
+        if path.name in ("", "..") or path.is_symlink():
+            path = path.resolve()
+        first = next((index for index, part in enumerate(path.parts) if _PLACEHOLDER.search(part)), -1)
+        folders = list(path.parts[first:])
+        if ".." in folders or not path.name or path.is_file():
+            raise GraphError(f'{sink!r}: with partition_by=, give a path like "sales/" or "sales-{{day}}{suffix}"')
+        self.anchor = Path(*path.parts[:first], "_".join(folders))
+        self.names_files = bool(in_path) and "." in _PLACEHOLDER.sub("", path.name)
+        """Whether the user has named the files, and not only their folder."""
+        if path.suffix.lower() in (*COMPRESSED, ".tsv"):
+            suffix = suffix_of(path)
+        file = folders.pop() if self.names_files else f"part{suffix}"
+        folders += [f"{name}={{{name}}}" for name in self.names if name not in in_path]
+        self.template = "/".join([*folders, file])
+        self.in_folders = [name for name in self.names if f"{name}={{{name}}}" in folders]
+        """The fields that readers get from the names of Hive folders."""
+
+    @property
+    def identity(self) -> list[str]:
+        """What must stay the same for a resume."""
+        return [self.template, *self.names]
+
+    def key_of(self, *values: object) -> str:
+        """Return the key for the values of the fields. Raises: ValueError if they make no path."""
+        return _checked_key(self, "/".join(map(_text_of, self.names, values)))
+
+    def texts_in(self, key: str) -> dict[str, str]:
+        """Return the escaped text of each field."""
+        return dict(zip(self.names, key.split("/"), strict=True))
+
+    def file_of(self, key: str, shard: int | None = None) -> Path:
+        """Return the file for a key, without a number, and relative to the folder of the anchor."""
+        texts = self.texts_in(key)
+        name = _PLACEHOLDER.sub(lambda found: texts[found[1]] or _EMPTY, self.template)
+        file = Path(name.replace(f"={_EMPTY}/", "=/"))
+        return file if shard is None else file_of_shard(file, shard)
+
+    def pattern(self) -> str:
+        """Return a glob pattern for all files that a reader would take for the sink's."""
+        pattern = _PLACEHOLDER.sub("*", escape(self.template))
+        suffix = suffix_of(Path(pattern))
+        stem = pattern.removesuffix(suffix if self.names_files else f"part{suffix}")
+        return re.sub(r"\*+", "*", f"{stem}*{suffix}")
+
+
+def warn_of_braces(sink: object, path: Path) -> None:
+    """Warn if the path of a sink without `partition_by=` looks as if it should be filled in."""
+    new_part = path.name if path.parent.is_dir() else str(path)
+    if found := _PLACEHOLDER.search(new_part):
+        message = (
+            f"{sink!r} writes all rows to one path with {found[0]} in it; for a file for each value of a field, pass "
+            f"partition_by={found[1].partition(':')[0]!r}, and for the value of a variable, use an f-string"
+        )
+        warnings.warn_explicit(message, RuntimeWarning, "streamweave_lab", 0)
+
+
+def _checked_names(sink: object, given: object) -> tuple[str, ...]:
+    names = tuple(given) if isinstance(given, list | tuple) else (given,)
+    texts = tuple(str.__str__(name) for name in names if isinstance(name, str))
+    if not names or len(set(texts)) < len(names):
+        raise GraphError(
+            f"{sink!r}: partition_by must be the name of a field, or a list of different names; to partition by a "
+            f'calculated value, add it first, as with sw.Assign("days", day=sw.col("at").dt.date())'
+        )
+    if odd := [name for name in texts if not _FIELD_NAME.fullmatch(name)]:
+        raise GraphError(f"{sink!r}: {odd[0]!r} in partition_by= cannot name a folder; rename it with sw.Select")
+    return texts
+
+
+def _text_of(name: str, value: object) -> str:
+    """Return a value as a part of a path, which has no separator and is not "." or ".."."""
+    if type(value) not in (str, date):
+        value = to_cell_value(value)
+    if isinstance(value, str):
+        return _escaped(value[: _LONGEST_NAME + 1])  # a longer one is refused anyway
+    if value is None or value != value:
+        return MISSING
+    if isinstance(value, bool):
+        return str(value).lower()
+    if isinstance(value, float):
+        return _escaped(repr(value + 0.0))  # which drops the sign of -0.0
+    if isinstance(value, int | date | time | Decimal):
+        return _escaped(str(value))
+    raise ValueError(f"{name!r} in partition_by= is a {type(value).__name__}; turn it into a text, a number or a date")
+
+
+@lru_cache(maxsize=16_384)
+def _escaped(text: str) -> str:
+    escaped = _UNSAFE.sub(lambda found: "%" + found[0].encode().hex("%").upper(), text)
+    return escaped.replace(".", "%2E") if reason_by_name(escaped) else escaped  # sources skip a folder "a.bak"
+
+
+@lru_cache(maxsize=16_384)
+def _checked_key(partitioning: Partitioning, key: str) -> str:
+    if max(len(os.fsencode(part)) for part in partitioning.file_of(key).parts) > _LONGEST_NAME:
+        raise ValueError(
+            f"its value of {' or '.join(map(repr, partitioning.names))} makes the name of a file or folder longer "
+            f"than {_LONGEST_NAME} bytes; shorten it, or give partition_by= another field"
+        )
+    return key
