@@ -140,5 +140,5 @@ class FolderRule:
         """Return whether a sink of the same graph writes this file."""
         names = file.name, _OUTPUT_MARKER.sub("", file.name)
         folder = file.parent.resolve() if self.outputs else file.parent
-        is_in_partition = any(map(folder.is_relative_to, self.outputs))
+        is_in_partition = any("=" in each.name and each.parent in self.outputs for each in (folder, *folder.parents))
         return is_in_partition or any(output.name in names and output.parent == folder for output in self.outputs)

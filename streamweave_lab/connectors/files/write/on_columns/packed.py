@@ -277,7 +277,7 @@ def _texts_at(data: Array, places: Array, lengths: Array, missing: Array | None)
     if not length or (lengths != length).any():
         return cut_out(data, places, places + lengths, missing)
     texts = _at_each_byte(data, f"V{length}")[places].view(np.uint8)
-    offsets = np.arange(0, len(texts) + 1, length, np.int32)
+    offsets = np.arange(0, len(texts) + 1, length, dtype=np.int32)
     return pa.StringArray.from_buffers(len(places), pa.py_buffer(offsets), pa.py_buffer(texts))
 
 

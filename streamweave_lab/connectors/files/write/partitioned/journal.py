@@ -145,7 +145,8 @@ class PartitionJournal(LockedSpools):
             self._unsynced[number] = is_new or self._unsynced.get(number, False)
 
     def _sync_spool(self, spool: Path, *, with_note: bool) -> None:
-        for path in (spool, spool.with_suffix(".note")) if with_note else (spool,):
+        paths = [spool, spool.with_suffix(".note")] if with_note else [spool]
+        for path in paths:
             # A spool that is gone has become a file, which is on the disk.
             with explain_errors(path, "written"), suppress(FileNotFoundError), path.open("r+b") as file:
                 sync_file(file)

@@ -74,9 +74,9 @@ class PartitionSpools(Spools):
             if note.file is not None:
                 with suppress(OSError):  # the folder is gone, or has other files
                     sync_folder(note.file.parent)
-                    # Another shard may be about to put a file there.
-                    for folder in () if self._sink._placement else self._folders_of(note.file):
-                        if folder != self.path:
+                    for folder in self._folders_of(note.file):
+                        # On shards, another one may be about to put a file there.
+                        if folder != self.path and self._sink._placement is None:
                             folder.rmdir()
             note.place.unlink(missing_ok=True)
         vars(self).pop("_used_names", None)

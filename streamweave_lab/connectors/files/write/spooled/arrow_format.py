@@ -16,7 +16,7 @@ import re
 from array import array
 from collections.abc import Collection, Iterator, MutableSequence
 from contextlib import suppress
-from itertools import chain, pairwise, zip_longest
+from itertools import chain, islice, pairwise, zip_longest
 from struct import Struct
 from typing import IO, Any
 
@@ -130,9 +130,9 @@ class ArrowFormat:
         group = []
         size = 0
         batches = _batches_in(spool, columns, are_trimmed=bool(_first_width(schema)))
-        first = next(batches, None)
-        with self._writer(file, columns, first) as writer:
-            for batch in () if first is None else chain([first], batches):
+        first = [*islice(batches, 1)]
+        with self._writer(file, columns, *first) as writer:
+            for batch in chain(first, batches):
                 group.append(batch)
                 size += batch.nbytes + len(batch)  # a byte more for each row, because nulls may take no room
                 if size >= _GROUP_BYTES:
@@ -164,7 +164,7 @@ class ArrowFormat:
                 return
             yield row
 
-    def _writer(self, file: IO[bytes], columns: Any, sample: Any | None) -> Any:
+    def _writer(self, file: IO[bytes], columns: Any, sample: Any = None) -> Any:
         return pa.ipc.new_file(file, columns, options=pa.ipc.IpcWriteOptions(compression=self._compression))
 
     def _batches(self, file: IO[bytes]) -> Iterator[Any]:
@@ -179,7 +179,7 @@ class ParquetFormat(ArrowFormat):
         """Return how many rows a file has."""
         return int(pq.ParquetFile(file).metadata.num_rows)
 
-    def _writer(self, file: IO[bytes], columns: Any, sample: Any | None) -> Any:
+    def _writer(self, file: IO[bytes], columns: Any, sample: Any = None) -> Any:
         repeating: bool | list[str] = True
         if sample is not None and len(sample) >= _BATCH_ROWS and not any(map(pa.types.is_nested, columns.types)):
             # A dictionary of values that hardly repeat takes long to build, and makes the file larger.
