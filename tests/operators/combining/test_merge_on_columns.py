@@ -90,3 +90,11 @@ def test_rows_without_event_time_leave_by_error():
     path = sw.Replay("rows", pa.Table.from_pylist(events(0, 60))) >> merge >> sw.Count("out")
     timed = sw.Replay("timed", events(1, 5), time="at", lag=40) >> merge
     assert sw.Graph("g", path, timed, merge.error >> sw.Count("error")).run_to_end()["error"].count == 60
+
+
+def test_a_table_does_not_fill_the_hold_by_running_ahead_of_a_list():
+    rows = [{"at": n / 1000} for n in range(60_000)]
+    run = merged(pa.Table.from_pylist(rows), rows[::4], lag=0, assigns=False, hold=30_000).run_to_end(
+        deterministic=False
+    )
+    assert (len(run["out"].items), run["error"].items) == (75_000, [])

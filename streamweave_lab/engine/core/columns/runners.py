@@ -20,6 +20,7 @@ from streamweave_lab.clock import Clock
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.vector import KnownLabels
 from streamweave_lab.engine.core.batch_size import LARGEST_OF_COLUMNS, TurnCost
+from streamweave_lab.engine.core.columns.abreast import Abreast
 from streamweave_lab.engine.core.columns.plan import ColumnsChannel, ports_with_columns
 from streamweave_lab.engine.core.columns.stamps import ColumnWatermarker
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
@@ -52,7 +53,7 @@ def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> Non
             runner.stamp_with(ColumnWatermarker(runner.source, runner.core, runner.reject))
         if isinstance(runner, SourceRunner):
             poller = _ColumnsPoller(runner.source, runner.core.clock)
-            runner.poll_through(poller)
+            runner.poll_through(poller if runner.core.batch_size else Abreast(runner, poller))
             runner.size_batches(poller)
         elif not runner.overlaps_batches:  # such a runner hands its batches to a thread as they are
             runner.size_batches(_ColumnsCost())
