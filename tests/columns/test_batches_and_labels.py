@@ -69,3 +69,22 @@ def test_the_greatest_of_numbers_as_text_gets_a_warning_unless_text_is_meant() -
     run = greatest(sw.col("month").cast(str)).run_to_end()
     assert run["out"].items[0]["max"] == "9"
     assert run.status().node("w").columns_note == "It works on columns."
+
+
+def test_a_window_over_the_routes_of_a_table_has_the_sums_and_late_items_of_a_list() -> None:
+    rows = [{"at": n - 900 if n % 701 == 700 else n, "n": n % 5} for n in range(5000)]
+
+    def outcome(items: Any) -> Any:
+        route, sums = sw.Route("route", big=sw.col("n") > 2), sw.Window("sums", sw.sum("n"), sw.Tumbling("10min"))
+        run = sw.Graph(
+            "g",
+            sw.Replay("rows", items, time="at") >> route,
+            route["big"] >> sums >> sw.Collect("out"),
+            route.rest >> sw.Filter("some", sw.col("n") > 0) >> sums,
+            sums.late >> sw.Collect("late"),
+        ).run_to_end()
+        return run["out"].items, run["late"].items
+
+    results, late = outcome(pa.Table.from_pylist(rows))
+    assert late == [row for row in rows[700::701] if row["n"]]
+    assert (results, late) == outcome(rows)

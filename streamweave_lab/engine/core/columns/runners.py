@@ -29,6 +29,7 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.stopping import stopper_of
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows, as_rows, split_for_retry
+from streamweave_lab.graph.walks import time_origins
 from streamweave_lab.operators.combining.sorting import SortingNode
 
 _LONGER_TURNS = 1.5
@@ -38,9 +39,8 @@ _LONGER_TURNS = 1.5
 def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> None:
     """Prepare the nodes with these names for columns and larger batches. Call this after all are wired."""
     _keep_freed_memory()
-    # A deterministic run has a fixed `core.batch_size`. It is raised only if no node has two inputs, because it decides
-    # the order in which those mix.
-    may_enlarge_fixed = all(len(runner.ins) < 2 for runner in runners)
+    # A deterministic run has a fixed `core.batch_size`. It decides how streams mix, so it stays where that shows.
+    may_enlarge_fixed = not any(map(_shows_how_streams_mix, runners))
     for runner in runners:
         if runner.node.name not in names:
             continue
@@ -58,6 +58,17 @@ def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> Non
         elif not runner.overlaps_batches:  # such a runner hands its batches to a thread as they are
             runner.size_batches(_ColumnsCost())
             runner.use_logic(partial(_process, runner.node))
+
+
+def _shows_how_streams_mix(runner: NodeRunner) -> bool:
+    """Return False for one input, a Count, a sink of refused items, and a window over the branches of one source."""
+    graph, name, facts = runner.core.graph, runner.node.name, runner.facts
+    if len(runner.ins) < 2 or facts.keeps == "count":
+        return False
+    if not runner.out_channels and all(channel.source.endswith((".error", ".late")) for channel in runner.ins):
+        return False
+    is_plain_window = runner.node.judges_rows and facts.lineage == "windows" and facts.by_arrival is False
+    return not (is_plain_window and len([*time_origins(graph, name)]) == 1)
 
 
 def _keep_freed_memory() -> None:
