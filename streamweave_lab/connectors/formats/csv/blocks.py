@@ -20,7 +20,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import csv
 
-from streamweave_lab.columns.batch import Block, Columns
+from streamweave_lab.columns.batch import BLOCK_ROWS, Block, Columns
 from streamweave_lab.connectors.formats.columns import AddedColumn
 from streamweave_lab.connectors.formats.csv import plain_cells
 from streamweave_lab.connectors.formats.guessing import UndecidedColumn
@@ -86,6 +86,9 @@ class CSVBlocks:
 
         The short variants compile faster, but do not accept words such as NA, or quoted numbers.
         """
+        self._lines_read = 0
+        self._rows_made = 0
+        """How many of those a node has needed as rows after all, so that they were parsed twice."""
         self._short_patterns_suffice = True
         """Whether the short patterns have matched every block so far."""
         self._indexes_with_zone: set[int] = set()
@@ -126,7 +129,10 @@ class CSVBlocks:
         line_starts = np.concatenate(([0], np.flatnonzero(np.frombuffer(data, np.uint8) == ord("\n")) + 1))
         if (length := len(line_starts) - 1) < FEWEST_ROWS:
             return None
+        if self._rows_made > BLOCK_ROWS + self._lines_read // 2:
+            raise NeedsRows("later nodes need most of its items as rows")
         self._check_all_cells(data, line_starts, line)
+        self._lines_read += length
         arrays = self._arrays(data, line_starts, self._wanted_columns)
         column = partial(self._column, data, line_starts, arrays)
         block = _TextBlock(length, column, partial(self._rows, data, line_starts), tuple(self._column_by_field))
@@ -273,6 +279,7 @@ class CSVBlocks:
         """Return the items for some lines, made by the row parser."""
         if not indexes:
             return []
+        self._rows_made += len(indexes)
         cells = self._dialect.columns(_lines(data, line_starts, indexes))
         items = None if cells is None else self._types.convert_columns(cells)
         if items is None:

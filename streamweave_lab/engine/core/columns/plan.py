@@ -97,7 +97,9 @@ class ColumnPlan:
         is_table = isinstance(source, GivesColumns) and source._is_table()
         if is_table and not source.gives_marks:
             self.reasons_for_rows |= refusals
-        if not takers:
+        makes_all_rows = any(each.name in refusals for each in self._receivers[source.name])
+        # Sinks in memory take those rows for free, and the source makes them most cheaply.
+        if not takers or (makes_all_rows and all(facts_of(self._nodes[name]).is_quick for name in takers)):
             if is_table and refusals:
                 name, reason = next(iter(refusals.items()))
                 self._notes[source.name] = f"It gives rows, which {name} needs: {reason}."
