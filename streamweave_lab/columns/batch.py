@@ -79,8 +79,8 @@ class Block:
         return plain_array(self._existing_column(name), places)
 
     def has_texts(self, name: str) -> bool:
-        """Return whether a column is held as Arrow's texts, and is no Vector yet. Raises: NeedsRows."""
-        kind = None if name in self._vector_or_reason else getattr(self._cached_column(name), "type", None)
+        """Return whether a column is held as Arrow's texts, whose Vector may be slow to make. Raises: NeedsRows."""
+        kind = getattr(self._cached_column(name), "type", None)
         return getattr(kind, "value_type", kind) in (pa.string(), pa.large_string(), pa.string_view())
 
     def _make_vector(self, name: str) -> Vector:

@@ -76,7 +76,7 @@ class DerivedBlock(Block):
         self.settled = [name for name, field in fields.items() if field.is_settled]
 
     def has_texts(self, name: str) -> bool:
-        """Return whether a column is held as Arrow's texts, and is no Vector yet. Raises: NeedsRows."""
+        """Return whether a column is held as Arrow's texts, whose Vector may be slow to make. Raises: NeedsRows."""
         field = _field(self.fields, name)
         return field.columns.block.has_texts(field.name)
 

@@ -30,7 +30,8 @@ class Extract(Block):
         self._examples = examples
         self.vectors = {name: _without_spare_labels(vector) for name, vector in vectors.items()}
         for name, example in examples.items():
-            self.vectors[name] = self.vectors[name]._replace(zone=example.tzinfo and zone_name(example.tzinfo))
+            if example.tzinfo is not None:
+                self.vectors[name] = self.vectors[name]._replace(zone=zone_name(example.tzinfo))
         super().__init__(length, lambda _: None, partial(_rows, self.vectors, examples), tuple(vectors))
         self._vector_or_reason.update(self.vectors)
 

@@ -20,7 +20,7 @@ from streamweave_lab.columns.operations.distinct import each_distinct
 from streamweave_lab.columns.operations.parsing import quickly_parsed
 from streamweave_lab.columns.operations.texts import arrow_of
 from streamweave_lab.columns.operations.zones import DAY, offsets_at_readings
-from streamweave_lab.columns.vector import EXACT, TIME_KINDS, Array, Vector, largest, taken
+from streamweave_lab.columns.vector import EXACT, TIME_KINDS, Array, Vector, largest, taken, vector_of
 from streamweave_lab.graph.batch import all_behind, behind
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.times import NamedTime, named_time_of
@@ -143,12 +143,14 @@ def _to_seconds(microseconds: Array) -> Array:
 def _read_times(columns: Columns, named: NamedTime) -> Vector:
     """Return the values that `time=` names, with texts and dates turned into times or seconds."""
     expression, date_format = named.expression, named.date_format
-    if len(columns) > _FEW_TEXTS and _may_be_text(expression, columns):
-        with suppress(NeedsRows, ArithmeticError, TypeError, ValueError):  # `values_of` gives the reason
-            times = quickly_parsed(arrow_of(expression, columns), date_format)
-            if times is not None and largest(times.values) < EXACT - DAY:
-                return times
-    vector = values_of(expression, columns)
+    vector = None
+    if _may_be_text(expression, columns):
+        with suppress(ArithmeticError, TypeError, ValueError):  # `values_of` gives the reason
+            texts = arrow_of(expression, columns)
+            times = quickly_parsed(texts, date_format) if len(texts) > _FEW_TEXTS else None
+            is_exact = times is not None and largest(times.values) < EXACT - DAY
+            vector = times if is_exact else vector_of(repr(expression), texts)
+    vector = vector or values_of(expression, columns)
     if vector.kind in TIME_KINDS or (vector.labels is None and date_format is None):
         return vector
     try:

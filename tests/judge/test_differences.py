@@ -62,6 +62,8 @@ EXPRESSIONS = {
     "a quotient of decimals is a decimal": (col("price") / 4, Decimal("0.25"), "price / 4", 0.25),
     "a constant such as 0.1 is a float": (col("n") * 0.1, -0.7000000000000001, "n * 0.1", Decimal("-0.7")),
     "fill_null keeps the type of its value": (col("nothing").fill_null("7"), "7", "coalesce(\"nothing\", '7')", 7),
+    "no match is missing": (col("word").str.extract("(x)"), None, "regexp_extract(word, '(x)', 1)", ""),
+    "a capital may be two letters": ((col("word") + "ß").str.to_uppercase(), "ASS", "upper(word || 'ß')", "Aẞ"),
     "+ joins texts": (col("word") + col("word"), "aa", "word + word", REFUSED),
     "dates differ by a duration": (col("day") - col("day"), timedelta(), "day - day", 0),
     "a fraction of a second has six digits": (

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from decimal import Decimal
+from functools import partial
 from typing import Any
 
 import numpy as np
 
 from streamweave_lab.columns.batch import Columns
-from streamweave_lab.columns.evaluation import values_of
+from streamweave_lab.columns.evaluation import missing_in_any, values_of
 from streamweave_lab.columns.operations import logic
+from streamweave_lab.columns.operations.distinct import each_distinct_pair
 from streamweave_lab.columns.vector import (
     NUMBER_KINDS,
     Array,
@@ -19,7 +21,13 @@ from streamweave_lab.columns.vector import (
     distinct_of,
 )
 from streamweave_lab.graph.fields.expressions import Expression
-from streamweave_lab.graph.operations.choices import branches_of, clip_as_when, leaves_by_result
+from streamweave_lab.graph.fields.on_rows import Operator
+from streamweave_lab.graph.operations.choices import (
+    BEYOND_BOUNDS,
+    branches_of,
+    is_beyond,
+    leaves_by_result,
+)
 
 _Piece = tuple[Array, Vector]
 """The indexes of some rows, and their values; or one value for them all."""
@@ -44,7 +52,27 @@ def when(expression: Expression, columns: Columns) -> Vector:
 
 def clip(expression: Expression, columns: Columns) -> Vector:
     """Return the values between two bounds."""
-    return when(clip_as_when(expression), columns)
+    vector, *bounds = (values_of(each, columns) for each in expression.operands)
+    if vector.is_all_missing:
+        return vector
+    pieces = [(np.arange(len(columns)), vector)]
+    for compare, bound in zip(BEYOND_BOUNDS, bounds, strict=True):
+        if not bound.is_all_missing and len(rows := _rows_beyond(expression, compare, vector, bound)):
+            pieces.insert(1, (rows, bound.at(rows)))  # if the bounds cross, the lower one counts
+    return _merged(_widened(pieces, expression, columns), len(columns))
+
+
+def _rows_beyond(expression: Expression, compare: Operator, vector: Vector, bound: Vector) -> Array:
+    kinds = {vector.kind, bound.kind}
+    if "label" in kinds:
+        truth = each_distinct_pair(partial(is_beyond, expression, compare), vector, bound).values.astype(bool)
+    elif (len(kinds) == 1 or kinds == {"int", "float"}) and not (vector.is_cut or bound.is_cut):
+        check_exact(vector, bound)
+        truth = compare(vector.values, bound.values)
+    else:
+        raise TypeError
+    missing = missing_in_any(vector, bound)
+    return np.flatnonzero(truth if missing is None else truth & ~missing)
 
 
 def coalesce(expression: Expression, columns: Columns) -> Vector:

@@ -19,7 +19,7 @@ from streamweave_lab.columns.operations.dates import days_of
 from streamweave_lab.columns.operations.distinct import (
     method,
 )
-from streamweave_lab.columns.operations.texts import arrow_of, bytes_of
+from streamweave_lab.columns.operations.texts import arrow_of, by_python, bytes_of
 from streamweave_lab.columns.operations.zones import (
     in_zone,
 )
@@ -46,10 +46,12 @@ _PLACES = {"Y": (0, 4), "m": (5, 7), "d": (8, 10), "H": (11, 13), "M": (14, 16),
 
 def to_datetime(expression: Expression, columns: Columns) -> Vector:
     """Return the times that texts show."""
-    arguments = constant_arguments(expression)
-    if arguments is None or (times := _times(expression.operands[0], columns, arguments[0])) is None:
+    if (arguments := constant_arguments(expression)) is None:
         return method(expression, columns)
-    _, zone, _, ambiguous = arguments
+    date_format, zone, _, ambiguous = arguments
+    array = arrow_of(expression.operands[0], columns)
+    if (times := _times(array, date_format)) is None:
+        return by_python(expression, array)
     if times.kind == "instant":
         return times._replace(zone=zone_name(zone_named(zone or "UTC")))
     return in_zone(times, zone, ambiguous)
@@ -57,15 +59,16 @@ def to_datetime(expression: Expression, columns: Columns) -> Vector:
 
 def to_date(expression: Expression, columns: Columns) -> Vector:
     """Return the dates that texts show."""
-    arguments = constant_arguments(expression)
-    times = None if arguments is None else _times(expression.operands[0], columns, arguments[0])
-    return method(expression, columns) if times is None or times.kind == "instant" else days_of(times)
+    if (arguments := constant_arguments(expression)) is None:
+        return method(expression, columns)
+    array = arrow_of(expression.operands[0], columns)
+    times = _times(array, arguments[0])
+    return by_python(expression, array) if times is None or times.kind == "instant" else days_of(times)
 
 
-def _times(expression: Expression, columns: Columns, date_format: str | None) -> Vector | None:
-    array = arrow_of(expression, columns)
+def _times(array: Any, date_format: str | None) -> Vector | None:
     if pa.types.is_timestamp(array.type):  # the source has read them already
-        return vector_of(repr(expression), array)
+        return vector_of("the result", array)
     formats = (None,) if date_format is None else time_texts.formats_for_strptime(date_format)
     return next(filter(None, (quickly_parsed(array, each) for each in formats)), None)
 

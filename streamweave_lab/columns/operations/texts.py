@@ -68,7 +68,12 @@ class _ByArrow:
         with suppress(pa.ArrowException, OverflowError):  # it does not take these arguments
             if array.type == self._takes and (result := self._function(array, *arguments)) is not None:
                 return result
-        return method_of_vectors(expression, vector_of(repr(expression.operands[0]), array))
+        return by_python(expression, array)
+
+
+def by_python(expression: Expression, array: Any) -> Vector:
+    """Return the result of a method with constant arguments for an Arrow array, by one call for each distinct value."""
+    return method_of_vectors(expression, vector_of(repr(expression.operands[0]), array))
 
 
 def arrow_of(expression: Expression, columns: Columns) -> Any:

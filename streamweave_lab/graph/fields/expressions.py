@@ -187,7 +187,8 @@ class Expression:
     """Of a field that is a cell of a CSV file: gives the value for a text or None. See `cells.py`."""
 
     def __init__(self, symbol: builtins.str, *operands: Any) -> None:
-        self.symbol, self.operands = symbol, operands
+        self.symbol = symbol
+        self.operands: tuple[Any, ...] = operands
         self._is_field, self._is_constant = symbol == "field", symbol == "value"
         self._is_tuple, self._is_setting = symbol == "tuple", symbol == "setting"
         self._has_choices = symbol == "is_in"
@@ -325,8 +326,7 @@ class Expression:
         This is two comparisons with `&`, so a text is a constant. Raises: GraphError for another `closed`.
         """
         if closed not in ("both", "left", "right", "none"):
-            words = '"both", "left", "right" or "none"'
-            raise GraphError(f"{bracketed(self)}.is_between(): closed must be {words}, not {show(closed, 80)}")
+            raise GraphError(f'{bracketed(self)}.is_between(): closed must be "both", "left", "right" or "none"')
         above = _binary(">=" if closed in ("both", "left") else ">")
         below = _binary("<=" if closed in ("both", "right") else "<")
         return above(self, lower_bound) & below(self, upper_bound)
@@ -531,7 +531,7 @@ def _as_result(value: Any, owner: str) -> Expression:
     if isinstance(value, Expression):
         return value
     refuse_aggregate(owner, value)
-    if callable(value) or getattr(value, "ndim", 0) or type(value).__module__.startswith(("polars", "pyarrow")):
+    if callable(value) or getattr(value, "ndim", False) or type(value).__module__.startswith(("polars", "pyarrow")):
         raise GraphError(f"{owner} needs a value or an expression of sw.col, not a {type(value).__name__}")
     return _as_expression(None if is_missing(value) else value, owner)
 

@@ -13,6 +13,7 @@ from enum import Flag, auto
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
+    from streamweave_lab.graph.fields.expressions import Expression
     from streamweave_lab.graph.fields.hidden_cells import HiddenCells
     from streamweave_lab.graph.fields.times import NamedTime
 
@@ -111,7 +112,8 @@ class FieldUses:
 
         if (named := named_time_of(time)) is None:
             return self
-        of_time = FieldUses(dict.fromkeys(named.expression.fields, use_of_time(named)))
+        by_name = dict.fromkeys(named.expression.fields, use_of_time(named))
+        of_time = FieldUses(by_name | dict.fromkeys(_read_as_texts(named.expression), Use.TEXT))
         return self.changed(lambda uses: merged([uses, of_time]))
 
     def changed(self, change: Callable[[FieldUses], FieldUses]) -> FieldUses:
@@ -221,3 +223,14 @@ def use_of_time(named: NamedTime) -> Use:
     # One field, or a date and a time of day, hold times. Three or more are numbers: year, month, day and so on.
     is_plain = expression._is_field or (expression._is_tuple and len(expression.operands) < 3)
     return Use.TIME if is_plain else Use.CALCULATED
+
+
+def _read_as_texts(expression: Expression, *, is_in_method: bool = False) -> list[str]:
+    """Return the fields that a method such as `.str.to_datetime` gets as texts, also after they were joined."""
+    if expression._is_field:
+        return [*expression.fields] if is_in_method else []
+    subject = expression._operation.subject
+    if subject is not None and subject.use is Use.TEXT:
+        return _read_as_texts(expression.operands[0], is_in_method=True)
+    is_in_method &= subject is None and expression._gives in ("str", "choice")
+    return [name for each in expression._inputs for name in _read_as_texts(each, is_in_method=is_in_method)]

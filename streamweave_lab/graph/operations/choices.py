@@ -7,17 +7,21 @@ the other operands are worked out from the fields and constants in them, which a
 
 from __future__ import annotations
 
+import operator
 from contextlib import suppress
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.errors import NoSuchFieldError
-from streamweave_lab.graph.fields.on_rows import Function, condition_of, function_of
-from streamweave_lab.graph.values.kinds import decimal_as_written
+from streamweave_lab.graph.fields.on_rows import Function, Operator, condition_of, function_of
+from streamweave_lab.graph.values.comparing import compared
+from streamweave_lab.graph.values.kinds import GIVE_TYPES, decimal_as_written
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.fields.expressions import Expression
 
+BEYOND_BOUNDS = (operator.lt, operator.gt)
+"""The comparisons of a value with the two bounds of `clip`."""
 _SAMPLES = {"bool": 1, "int": 1, "float": 1.0, "Decimal": Decimal(1)}
 _NUMBERS = frozenset((bool, int, float, Decimal))
 
@@ -39,16 +43,6 @@ def results_of(expression: Expression) -> list[Expression]:
 def gives(expression: Expression) -> str:
     """Return the type of a choice."""
     return "str" if any(each._gives == "str" for each in results_of(expression)) else "choice"
-
-
-def clip_as_when(expression: Expression) -> Expression:
-    """Return the `when` that does what a `clip` does."""
-    value, *bounds = expression.operands
-    make, operands = type(expression), []
-    for comparison, bound in zip("<>", bounds, strict=True):
-        if not _is_none(bound):
-            operands += [make(comparison, value, bound), bound]
-    return make("when", *operands, value)
 
 
 def leaves_by_result(expression: Expression) -> list[list[Expression]]:
@@ -90,7 +84,30 @@ def when(expression: Expression, settle: bool) -> Function:
 
 def clip(expression: Expression, settle: bool) -> Function:
     """Return the function that keeps a value between two bounds."""
-    return when(clip_as_when(expression), settle)
+    read, *bounds = _widened_results(expression, settle)
+    limits = list(zip(BEYOND_BOUNDS, bounds, strict=True))
+
+    def clipped(item: Any) -> Any:
+        if (value := read(item)) is None:
+            return None
+        for compare, read_bound in limits:
+            if (bound := read_bound(item)) is not None and is_beyond(expression, compare, value, bound):
+                return bound
+        return value
+
+    return clipped
+
+
+def is_beyond(expression: Expression, compare: Operator, value: Any, bound: Any) -> Any:
+    """Return whether a value lies beyond a bound of `clip`. Raises: TypeError."""
+    if type(value) is type(bound) and type(value) in _NUMBERS:
+        return compare(value, bound)
+    try:
+        if isinstance(value, str) or isinstance(bound, str):
+            raise TypeError(f"it needs numbers or times, not text; {GIVE_TYPES}")
+        return compared(expression, compare, value, bound)
+    except TypeError as error:
+        raise TypeError(f"{expression}: {error}") from None
 
 
 def coalesce(expression: Expression, settle: bool) -> Function:

@@ -53,7 +53,7 @@ class Operation(NamedTuple):
     """Returns how it uses all its inputs, or each, given the use of its result. That gives cells their types."""
     gives: str | Callable[[Expression], str]
     """The name of the result's type. Or "number" for that of the operands, "fraction" if that is never int, "choice"
-    for one of the operands, and "any" if only the item shows it."""
+    for one of the operands, "element" for one of a list, and "any" for a field or a constant."""
     on_rows: Callable[[Expression, bool], rows.Function]
     """Returns the function of an item. The second argument is `settle` of `function_of`."""
     on_columns: str

@@ -64,7 +64,7 @@ _OF_TEXTS = (
 _OF_NUMBERS = (
     "floor()", "ceil()", "sqrt()", "exp()", "log()", "log(2)", "log10()", "log1p()", "abs()", "pow(2)", "pow(1.7)",
     "clip(0, 5)", "clip(upper_bound=2)", "clip('n')", "is_between(0, 2)", "is_between(0, 9, closed='none')",
-    "is_not_null()",
+    "is_not_null()", "clip(3, 1)",
 )  # fmt: skip
 _OF_TIMES = (
     *(f"{name}()" for name in PARTS),

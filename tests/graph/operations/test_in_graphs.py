@@ -63,6 +63,7 @@ def test_a_file_whose_first_rows_all_take_the_whole_constant_still_holds_floats(
         (a.dt.replace_time_zone(BERLIN), datetime(2024, 1, 1), datetime(2024, 10, 27, 2), "ambiguous="),
         (a.dt.replace_time_zone(BERLIN), datetime(2024, 1, 1), datetime(2024, 3, 31, 2), "non_existent="),
         (a.str.len_chars(), None, 7, ".cast(str)"),
+        (a.clip(0), None, "7", ".cast(float)"),
         (a.sqrt(), None, "7", ".cast(float)"),
     ],
     ids=str,
@@ -164,3 +165,23 @@ def test_lists_and_durations_are_calculated_on_rows():
         ["x", "y"]
     ]
     assert [a.dt.total_seconds()({"a": timedelta(seconds=each)}) for each in (1.5, -1.5)] == [1, -1]
+
+
+def test_a_long_chain_of_choices_calculates_each_step_once():
+    level, name = a, sw.when(a == 0).then("0")
+    for _ in range(40):
+        level = (level + 1).clip(0, 100)
+    for number in range(1, 300):
+        name = name.when(a == number).then(str(number))
+    for expression, expected in (level, [41, 100]), (name, ["1", "299"]):
+        assert on_columns(expression, pa.table({"a": [1, 299]})) == [expression({"a": n}) for n in (1, 299)] == expected
+
+
+@pytest.mark.parametrize(
+    "time", [(a + " " + b).str.to_datetime("%F %H%M"), at.str.to_datetime("%Y%m%d%H%M")], ids=["joined", "digits"]
+)
+def test_a_csv_file_keeps_the_texts_from_which_its_event_time_is_read(tmp_path, time):
+    (file := tmp_path / "in.csv").write_text("a,b,at,zip\n2024-03-01,1230,202403011230,10115\n")
+    window = sw.Window("window", {"v": sw.max(sw.col("zip").str.slice(0, 2))}, sw.Tumbling("1min"))
+    run = run_of(CSV("rows", file, time=time, zone="UTC"), window)
+    assert (column(run, "start"), column(run)) == ([datetime(2024, 3, 1, 12, 30, tzinfo=UTC)], ["10"])

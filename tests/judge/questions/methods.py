@@ -40,7 +40,7 @@ _OF_READINGS = (
     ("strftime('%d/%m/%Y %T.%f').str.to_datetime('%d/%m/%Y %T%.f')", "{}", "local"),
 )
 _PERIODS = {"1h": "hour", "1d": "day", "1w": "week", "1mo": "month", "1q": "quarter", "1y": "year"}
-_OF_NUMBERS = (  # on purpose: a negative number has a missing root and logarithm, and is no error
+_OF_NUMBERS = (  # on purpose: a negative number has a missing root
     ("sqrt()", "sqrt(if({0} < 0, NULL, {0}))"),
     ("clip(-5, 5).exp()", "exp(CASE WHEN {0} < -5 THEN -5 WHEN {0} > 5 THEN 5 ELSE {0} END)"),
     ("abs().log1p()", "ln(1 + abs({0}))"),

@@ -11,6 +11,8 @@ warm = sw.Filter("warm", (sw.col("temp") > 20) & ~sw.col("site").is_null())
 live = sw.Filter(
     "live", (sw.col("temp") > sw.setting("least", -50, ge=-100)) & sw.col("a").is_in(sw.setting("b", ["c"]))
 )
+size = sw.when(sw.col("qty") > 5).then("big").when("rare").then(None).otherwise(sw.coalesce("size", sw.lit("small")))
+assert_type(size.str.split("-").list.first().str.to_datetime().dt.hour().clip(8, 18).log(), sw.Expression)
 new = sw.Deduplicate("new", ["sensor", "at"], "1h")
 best = sw.TopK("best", 3, "temp", key="sensor", expire_after="1d")
 path = rows >> warm >> new >> sw.Map("temps", "temp") >> sw.Delay("later", "5s") >> sw.Latest("last", "sensor")
