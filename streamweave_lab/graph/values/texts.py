@@ -18,7 +18,8 @@ def as_text(value: Any) -> str:
     """Return a text as it is. Raises: TypeError for any other value."""
     if isinstance(value, str):
         return value
-    remedy = ".list.get(0) for one element" if isinstance(value, list) else ".cast(str) before it"
+    convert = '.cast(str) before it, or keep the text of a file with types={"zip": str}'
+    remedy = ".list.get(0) for one element" if isinstance(value, list) else convert
     raise TypeError(f".str needs text, not {type(value).__name__}; write {remedy}")
 
 

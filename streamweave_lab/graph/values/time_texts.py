@@ -28,6 +28,8 @@ strptime = lru_cache(maxsize=1024)(datetime.strptime)  # it is slow, and the lin
 
 def as_text_or_time(value: Any) -> str | date:
     """Return a text, or a time that the source has read already. Raises: TypeError for any other value."""
+    if type(value) is int:  # a source that guesses types reads 20240301 as a number
+        return str(value)
     return value if isinstance(value, date) else as_text(value)
 
 

@@ -178,10 +178,10 @@ def test_a_long_chain_of_choices_calculates_each_step_once():
 
 
 @pytest.mark.parametrize(
-    "time", [(a + " " + b).str.to_datetime("%F %H%M"), at.str.to_datetime("%Y%m%d%H%M")], ids=["joined", "digits"]
+    "time", [(a + " " + b).str.to_datetime("%d/%m/%Y %H%M"), at.str.to_datetime("%Y%m%d%H%M")], ids=["joined", "digits"]
 )
 def test_a_csv_file_keeps_the_texts_from_which_its_event_time_is_read(tmp_path, time):
-    (file := tmp_path / "in.csv").write_text("a,b,at,zip\n2024-03-01,1230,202403011230,10115\n")
+    (file := tmp_path / "in.csv").write_text("a,b,at,zip\n01/03/2024,0930,202403010930,10115\n")
     window = sw.Window("window", {"v": sw.max(sw.col("zip").str.slice(0, 2))}, sw.Tumbling("1min"))
-    run = run_of(CSV("rows", file, time=time, zone="UTC"), window)
-    assert (column(run, "start"), column(run)) == ([datetime(2024, 3, 1, 12, 30, tzinfo=UTC)], ["10"])
+    run = run_of(CSV("rows", file, time=time, zone="UTC", types={"a": str, "zip": str}), window)
+    assert (column(run, "start"), column(run)) == ([datetime(2024, 3, 1, 9, 30, tzinfo=UTC)], ["10"])
