@@ -178,7 +178,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], KeyedOnColumns, SendsRunningRes
     def _fields_needed(self) -> frozenset[str] | str:
         if self._unique is not None:
             return "with unique= it keeps an item of every player"
-        if (by := expression_of(self._by)) is not None and by.symbol == "tuple":
+        if (by := expression_of(self._by)) is not None and by._is_tuple:
             return "by= is a list instead of one name"
         return super()._fields_needed()
 

@@ -9,7 +9,7 @@ import pytest
 
 _TINY_THRESHOLDS = {
     "connector_base.driver.common": {"MAX_WAITING_ROWS": 64},
-    "engine.core.columns.stamps": {"_STRETCH": 8, "_FEWEST_SORTED": 2},
+    "engine.core.columns.stamps": {"_STRETCH": 8, "_FEWEST_SORTED": 2, "_FEWEST_CELLS": 8},
     "engine.core.runners.fusion": {"CHAINED_TURNS": 4, "QUICK_TURN": 1.0, "_RARE_BRANCH_ITEMS": 2},
     "engine.core.runners.long_work": {"_FIRST_GROUP": 1, "_LARGEST_GROUP": 3, "TURN_SECONDS": 5e-5},
     "engine.core.snapshots.changed_keys": {"SMALL_STATE": 20, "_FRAME_WEIGHT": 600, "_PIECE_COST": 0},

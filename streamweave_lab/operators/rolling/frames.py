@@ -221,7 +221,7 @@ def _packed_mean(mean: Any) -> Fold[Any, Any]:
 def column_of(read: Callable[[Any], Any], rows: list[dict[str, Any]]) -> list[Any]:
     """Return `read(row)` for each row. A field with only numbers or only plain texts needs no calls."""
     expression = expression_of(read)
-    if expression is not None and expression.symbol == "field":
+    if expression is not None and expression._is_field:
         values: list[Any] = list(map(dict.get, rows, repeat(expression.operands[0])))
         kinds = set(map(type, values))
         are_numbers = kinds <= {float, int} and not isnan(sum(values))

@@ -410,7 +410,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
         for fold in self._folds.values():
             if fold.name not in _ON_COLUMNS:
                 return f"sw.{fold.name or 'Fold'} takes only rows in a Rolling"
-            if (expression := expression_of(fold.of)) is not None and expression.symbol == "tuple":
+            if (expression := expression_of(fold.of)) is not None and expression._is_tuple:
                 return f"sw.{fold.name} has a list instead of one name"
         return super()._fields_needed()
 

@@ -218,7 +218,7 @@ def _why_rows(source: Source[Any], wanted: Wanted) -> str | None:
         return _SUBCLASS
     named_time = named_time_of(source.time)
     # `time=` is a function, or a tuple of several names.
-    if source.time is not None and (named_time is None or named_time.expression.symbol == "tuple"):
+    if source.time is not None and (named_time is None or named_time.expression._is_tuple):
         return "time= is not the name of one column"
     return source._why_rows(wanted)
 

@@ -16,6 +16,7 @@ parts with their watermarks. `_time` picks an item's event time, and `_ahead` li
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import chain
 from math import inf
 from typing import Any
@@ -36,6 +37,8 @@ from streamweave_lab.operators.values.exact_time import Grid
 
 _STRETCH = 256
 """So many consecutive rows are compared with the watermark together."""
+_FEWEST_CELLS = 200
+"""Making so many Python values costs as much as one turn on columns."""
 _FEWEST_SORTED = 200
 """Between a Merge or Rolling and its sinks, smaller batches are quicker as rows."""
 
@@ -99,10 +102,15 @@ class ColumnWatermarker(Watermarker):
             self._next_cut = self._next_multiple(grid, batch_newest)
             newest = self._newest_up_to(seconds)
             cuts = list(self._needed_cuts(grid, seconds, newest))
-            if self._is_before_sorting and (len(cuts) - 1) * _FEWEST_SORTED > len(items):
-                items, times = items.tolist(), times.tolist()  # far quicker than for each tiny part
+            if (len(cuts) - 1) * self._fewest_rows(items) > len(items):
+                with suppress(ValueError, OverflowError):  # a Filter may drop the row that Python cannot hold
+                    items, times = items.tolist(), times.tolist()  # far quicker than for each tiny part
             return self._cut_batch(items, times, Times(newest), cuts, batch_newest)
         return self._cut_batch(items, times, capped_times=(), cuts=[], batch_newest=batch_newest)
+
+    def _fewest_rows(self, items: Columns) -> float:
+        """Return the size below which the parts of a batch are quicker as rows."""
+        return _FEWEST_SORTED if self._is_before_sorting else _FEWEST_CELLS / max(4, len(items.block.names or ()))
 
     def _watermarks_before(self, seconds: Array) -> Array:
         """Return the watermark before each row."""

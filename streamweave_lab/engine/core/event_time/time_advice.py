@@ -28,7 +28,7 @@ def check_number_dates(source: TimeOrigin, items: list[Any]) -> tuple[bool, str 
     Returns: whether any of these items had a value in that field, and the advice if the values look like dates.
     """
     named = named_time_of(source.time)
-    if named is None or named.expression.symbol != "field":  # a function or a calculation, not a plain field
+    if named is None or not named.expression._is_field:  # a function or a calculation, not a plain field
         return False, None
     has_values = False
     numbers: list[float] = []

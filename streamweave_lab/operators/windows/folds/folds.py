@@ -380,7 +380,7 @@ def written(name: str, f: Callable[..., Any]) -> str:
     expression = expression_of(f)
     if expression is None:
         return f"sw.{name}()"
-    return f"sw.{name}({show(expression.operands[0], 80) if expression.symbol == 'field' else expression})"
+    return f"sw.{name}({show(expression.operands[0], 80) if expression._is_field else expression})"
 
 
 def _as_function(name: str, f: Any, argument: str = "f") -> Callable[[Any], Any]:

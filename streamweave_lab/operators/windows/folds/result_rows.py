@@ -60,7 +60,7 @@ class RowLayout:
         if key is not None:
             self.keys = names_of(key) or ("key",)
         key_expression = expression_of(key)
-        self._splits_key = key_expression is not None and key_expression.symbol == "tuple"
+        self._splits_key = key_expression is not None and key_expression._is_tuple
         """Whether the key is a tuple of fields, each of which gets a column."""
         taken: dict[str, str] = {}  # for each column, where it comes from, in the words of an error message
         origins = [(name, "the key") for name in self.keys]

@@ -55,7 +55,8 @@ def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns:
             # Only plain fields are shared; a computed expression is evaluated for each aggregate.
             is_shared = (
                 name in values_by_expression
-                and expression.symbol == values_by_expression[name].expression.symbol == "field"
+                and expression._is_field
+                and values_by_expression[name].expression._is_field
             )
             if not is_shared:
                 values_by_expression[name] = _Values(expression, groups, columns)

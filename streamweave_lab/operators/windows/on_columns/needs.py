@@ -61,4 +61,4 @@ def _reads_a_list(part: Fold[Any, Any]) -> bool:
     if (expression := expression_of(part.of)) is None:
         return False
     arguments = expression.operands if part.name in _OF_PAIRS else (expression,)
-    return any(argument.symbol == "tuple" for argument in arguments)
+    return any(argument._is_tuple for argument in arguments)
