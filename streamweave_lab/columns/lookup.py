@@ -127,7 +127,7 @@ class ColumnLookup:
         """Return a column of the table, with one value for each row of the batch."""
         cells = self._table_columns[name]
         if len(cells) > _SMALL:
-            return _vector_of_cells(name, list(map(cells.__getitem__, table_rows.tolist())))
+            return vector_of_cells(name, list(map(cells.__getitem__, table_rows.tolist())))
         whole = cached_vector(self._vector_or_reason, name, partial(_whole_column, cells=cells))
         vector = whole.at(table_rows)
         # `_whole_column` leaves out the mask if only the rows without a match lack a value.
@@ -141,12 +141,12 @@ def _matched(cells: Sequence[Any], table_rows: Array, indexes: Sequence[int]) ->
 
 def _whole_column(name: str, cells: Sequence[Any]) -> Vector:
     """Return a column of the table. It has no mask if only its extra None is missing, which is faster to use."""
-    vector = _vector_of_cells(name, cells)
+    vector = vector_of_cells(name, cells)
     has_gaps = vector.missing is not None and vector.missing[:-1].any()
     return vector if has_gaps else vector._replace(missing=None)
 
 
-def _vector_of_cells(name: str, cells: Sequence[Any]) -> Vector:
+def vector_of_cells(name: str, cells: Sequence[Any]) -> Vector:
     """Return Python values as a Vector. Raises: NeedsRows if that would change the type of one."""
     kinds = set(map(type, cells)) - {type(None)}
     if len(kinds) > 1:

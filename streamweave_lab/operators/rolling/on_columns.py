@@ -17,7 +17,7 @@ import numpy as np
 
 from streamweave_lab.columns.batch import places_of
 from streamweave_lab.columns.derived import NewColumn, with_columns
-from streamweave_lab.columns.lookup import _vector_of_cells
+from streamweave_lab.columns.lookup import vector_of_cells
 from streamweave_lab.columns.vector import EXACT, Array, Vector
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.combining.holding import PAUSE
@@ -191,7 +191,7 @@ def _vector(name: str, results: Array) -> Vector:
     """Return one of the new columns. Raises: NeedsRows unless a Vector has exactly its values."""
     cells = results.tolist()
     if not set(map(type, cells)) <= {float, NoneType}:
-        return _vector_of_cells(name, cells)
+        return vector_of_cells(name, cells)
     vector = Vector.of_floats(results.astype(float), None)
     if vector.missing is not None and results[vector.missing].any():  # NaN is true, and None is not
         raise NeedsRows(f"{name!r} has NaN")

@@ -140,7 +140,9 @@ class _ColumnsPoller(_ColumnsCost):
             answer.block.known_labels = self._labels
             for name in self._source._columns_wanted.fields:  # those that later nodes read
                 with suppress(NeedsRows):  # the node that needs the column gets this error again
-                    answer.block.vector(name)  # converts the column, and caches it
+                    # Texts may stay in Arrow, so they are converted only once a node has asked for their labels.
+                    if name in self._labels or not answer.block.has_texts(name):
+                        answer.block.vector(name)  # converts the column, and caches it
         elif isinstance(answer, list):
             self._source._rows_instead += len(answer)
         self._poll_seconds = self._clock.now() - began

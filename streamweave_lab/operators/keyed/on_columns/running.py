@@ -77,7 +77,7 @@ def _values(part: Fold[Any, Any], columns: Columns) -> Vector:
 def _key_columns(batch: KeyedBatch, names: Sequence[str]) -> Columns:
     columns = batch.columns
     if (key := batch.key) is not None:
-        parts = key.operands if key._is_tuple else (key,)
+        parts = key._members
         columns = assigned(columns, dict(zip(names, parts, strict=False)))
     return selected(columns, {name: name for name in names})
 
