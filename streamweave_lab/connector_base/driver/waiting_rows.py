@@ -107,7 +107,7 @@ class WaitingRows:
         if isinstance(rows, UserList) and not self.rows:  # it may make its rows only on demand
             self.rows = cast("list[Any]", rows)
         else:
-            self.rows += rows
+            self.rows.extend(rows)  # `+=` would ask a UserList to make a new one of its class
 
     def _convert_one_by_one(
         self, items: list[Any], times: Sequence[float | None]

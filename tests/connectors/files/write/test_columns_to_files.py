@@ -1,8 +1,12 @@
 """File sinks write from columns exactly what they write from rows, and refuse the same items."""
 
+import asyncio
+import os
 import random
 import struct
+import threading
 from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -14,6 +18,7 @@ from streamweave_lab.columns.copied import ArrowBlock
 from streamweave_lab.connectors import ArrowFile, CSVFile, JSONLinesFile, Parquet, ParquetFile
 from streamweave_lab.testing import Drive
 from tests.connectors.driven import kill
+from tests.connectors.on_worker import OnWorker
 
 EDGES = [sign * 2**bits + step for bits in (0, 5, 7, 8, 15, 16, 31, 32, 62) for sign in (1, -1) for step in (-1, 0, 1)]
 FLOATS = [0.0, -0.0, 1.0, 1e-4, 9.9e-5, 1e10, 1e10 - 1, 1e15, 1e16, 5e-324, float("inf"), -float("nan")]
@@ -130,4 +135,67 @@ def test_cells_that_look_like_the_start_of_a_staged_row_stay_cells(tmp_path):
     # Such a row has a length in four bytes, and then 0x91. The first of these seems to end where the second begins.
     rows = [{"a": b"\0\0\0\x01\x91" * (n % 2 + n // 9000)} for n in range(10_000)]
     Drive(ParquetFile("out", tmp_path / "out")).batch(rows).finish()
+    assert pq.read_table(tmp_path / "out").to_pylist() == rows
+
+
+@pytest.mark.parametrize("partition_by", [None, "k"])
+def test_columns_may_follow_rows_that_still_wait(tmp_path, partition_by):
+    table = pa.table({"n": range(300), "k": [0, 1, 2] * 100})
+    drive = OnWorker(ParquetFile("out", tmp_path / "out", partition_by=partition_by))
+    drive.batch(table[:5].to_pylist())
+    drive.node._take_columns(columns_of(table)[5:100], None)
+    drive.commit()
+    drive.node._take_columns(columns_of(table)[100:200], None)
+    drive.node._take_columns(columns_of(table)[200:290], None)
+    drive.batch(table[290:].to_pylist()).finish()
+    drive.commit()
+    assert pq.read_table(tmp_path / "out").sort_by("n").to_pylist() == table.to_pylist()
+
+
+@pytest.mark.parametrize("limits", [{}, {"max_rows": 40}, {"max_bytes": 900}])
+def test_partitions_have_the_same_state_and_files_after_rows_and_columns(tmp_path, limits):
+    chance = random.Random(1)
+    times = [n * 600.0 + chance.randrange(9000) for n in range(400)]
+    values = [1.0] * 100 + chance.choices([None, float("nan"), 0.0, -0.0, 1.0], k=300)
+    table = pa.table({"n": range(400), "k": values, "day": [datetime.fromtimestamp(at, UTC).date() for at in times]})
+    results = []
+    for name in ("rows", "columns"):
+        drive = Drive(ParquetFile("out", tmp_path / name, partition_by=["k", "day"], **limits)).sleep(0)
+        take = drive.node._take_columns if name == "columns" else drive.batch
+        for part in (slice(30), slice(30, 100), slice(100, 400)):
+            take(columns_of(table)[part], times[part])
+        state = drive.node.snapshot()
+        drive.finish()
+        files = {file.parts[-3:]: file.read_bytes() for file in (tmp_path / name).rglob("*.parquet")}
+        results.append((state["open"], state["periods"], files))
+    assert results[0] == results[1]
+
+
+def test_only_columns_whose_values_repeat_get_a_dictionary(tmp_path):
+    rows = [{"id": n, "gaps": n if n % 3 else None, "few": n % 5, "in turn": n % 2500} for n in range(5000)]
+    Drive(ParquetFile("out", tmp_path / "out")).batch(rows).finish()
+    group = pq.read_metadata(tmp_path / "out").row_group(0)
+    assert [group.column(n).has_dictionary_page for n in range(4)] == [False, False, True, True]
+
+
+def test_the_loop_does_not_wait_for_the_disk_after_the_last_line(tmp_path, monkeypatch):
+    path, threads = tmp_path / "out", []
+
+    def note_thread(descriptor):
+        if path.exists() and path.stat().st_size and os.path.samestat(os.fstat(descriptor), path.stat()):
+            threads.append(threading.current_thread())
+
+    async def main():
+        await sw.Graph("g", sw.Replay("rows", [{"n": 1}]) >> JSONLinesFile("out", path)).start().done()
+
+    monkeypatch.setattr(os, "fsync", note_thread)
+    asyncio.run(main())
+    assert threads
+    assert threading.current_thread() not in threads
+
+
+@pytest.mark.skipif(not hasattr(pa, "decimal32"), reason="older releases of pyarrow lack this type")
+def test_a_long_file_may_have_values_that_arrow_cannot_compare(tmp_path):
+    rows = [{"a": Decimal(n)} for n in range(2000)]
+    Drive(ParquetFile("out", tmp_path / "out", pa.schema({"a": pa.decimal32(8, 2)}))).batch(rows).finish()
     assert pq.read_table(tmp_path / "out").to_pylist() == rows

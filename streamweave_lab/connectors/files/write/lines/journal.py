@@ -41,6 +41,7 @@ class LinesJournal(Undoable):
         self._destination = destination
         self._path = destination.path
         self._is_open = False
+        self._needs_last_sync = False
         self._last_mark: Mark = {}
         """The mark at `close`, for a checkpoint that is taken afterwards."""
 
@@ -121,8 +122,13 @@ class LinesJournal(Undoable):
         self._files.make_durable()
 
     def finish(self) -> None:
-        """Wait until the last lines are on the disk."""
-        self.sync()
+        """Have the next chore wait until the last lines are on the disk."""
+        self._needs_last_sync = True
+
+    def next_chore(self) -> Callable[[], None] | None:
+        """Return the last `sync` once, for the sink's thread. It may have to wait for the whole file."""
+        is_needed, self._needs_last_sync = self._needs_last_sync, False
+        return self.sync if is_needed else None
 
     def close(self) -> None:
         """Close the files."""

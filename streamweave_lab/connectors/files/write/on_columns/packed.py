@@ -80,7 +80,7 @@ def learned(field: Any, array: Any | None) -> Any:
     return field.with_type(pa.timestamp("us", "UTC") if getattr(array.type, "tz", None) else array.type)
 
 
-def packed_rows(arrays: dict[str, Any], schema: Any, count: int) -> JoinedRows:
+def packed_rows(arrays: dict[str, Any], schema: Any, count: int) -> JoinedRows[bytes]:
     """Return the rows for a spool. Raises: NeedsRows unless each value is known to fit its column."""
     fitted = [_fitted(field, arrays[field.name] if field.name in arrays else pa.nulls(count)) for field in schema]
     # A part of this size stays in the processor's cache.

@@ -6,6 +6,7 @@ the pieces of each step, finishes their files, and counts the step. Doing a step
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from operator import itemgetter
 from typing import Any
@@ -13,11 +14,13 @@ from typing import Any
 from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.partitioned.notes import add_line
-from streamweave_lab.connectors.files.write.partitioned.open_parts import OpenParts, Piece, Row, with_bytes
+from streamweave_lab.connectors.files.write.partitioned.open_parts import OpenParts, Piece, Row, rows_by_key, with_bytes
 from streamweave_lab.connectors.files.write.partitioned.spools import PartitionSpools
 from streamweave_lab.connectors.files.write.piece_writer import PieceWriter
 from streamweave_lab.connectors.files.write.spooled.destination import SpoolWriter
+from streamweave_lab.connectors.files.write.spooled.joined_rows import JoinedRows
 from streamweave_lab.graph.fields.fields import field_reader
+from streamweave_lab.grouping import grouped
 from streamweave_lab.state.file_errors import explain_errors
 
 _MANY_PARTS = 10_000
@@ -42,18 +45,16 @@ class PartitionDestination(SpoolWriter):
         """Return the key of an item, and the item as a spool keeps it."""
         return self.spools.partitioning.key_of(*[read(item) for read in self._readers]), self.spools.format.row(item)
 
-    def rows_of_columns(self, columns: Any) -> list[Row]:
+    def rows_of_columns(self, columns: Any) -> Sequence[Row]:
         """Return what `row` would for each row. Raises: NeedsRows."""
-        from streamweave_lab.connectors.files.write.on_columns.keys import keys_of
+        from streamweave_lab.connectors.files.write.on_columns.keys import keyed_rows
 
-        keys = keys_of(columns, self.spools.partitioning)
-        return list(zip(keys, self.spools.format.rows_of_columns(columns), strict=True))
+        return keyed_rows(columns, self.spools.partitioning, self.spools.format)
 
-    def _rows_taken(self, rows: list[Row], times: Any) -> None:
+    def _rows_taken(self, rows: Sequence[Row], times: Any) -> None:
         """Note the event times of new rows, if they have any."""
         if times:
-            seconds = times if isinstance(times, list) else times.tolist()
-            self.parts.periods.note(zip(map(itemgetter(0), rows), seconds, strict=True))
+            self.parts.periods.note(_time_spans(rows, times))
         if len(self.parts.by_key) > _MANY_PARTS and not self._has_warned:
             self._has_warned = True
             text = (
@@ -69,7 +70,7 @@ class PartitionDestination(SpoolWriter):
         with explain_errors(self.spools.path, "written"):
             parts.next_number = parts.next_number or self.spools.first_number()
         plan = parts.plan(pending.rows[self._placed_rows - pending.first :], now)
-        for part in plan.values():
+        for part, _ in plan.values():
             part.checksum = None
         parts.accept(plan)
         ended = parts.end(parts.by_key) if self._has_ended else parts.end_passed() + parts.end_old(now)
@@ -119,3 +120,13 @@ class PartitionDestination(SpoolWriter):
         self._write_at(piece_writer, step, spool, piece.offset, data)
         if piece.is_last:
             self.spools.publish(pending.writer, piece.number, pending.layout["schema"], partial(piece_writer.has, step))
+
+
+def _time_spans(rows: Sequence[Row], times: Any) -> list[tuple[str, float, float]]:
+    """Return each key with the earliest and the latest event time of its rows."""
+    if isinstance(rows, JoinedRows):
+        from streamweave_lab.connectors.files.write.on_columns.keys import time_spans
+
+        return time_spans(rows_by_key(rows), times)
+    times_by_key = grouped(zip(map(itemgetter(0), rows), times, strict=True))
+    return [(key, float(min(own)), float(max(own))) for key, own in times_by_key.items()]

@@ -22,7 +22,7 @@ from streamweave_lab.connector_base.undoable import Mark
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.partitioned.destination import PartitionDestination
 from streamweave_lab.connectors.files.write.partitioned.notes import add_line
-from streamweave_lab.connectors.files.write.partitioned.open_parts import Piece, with_bytes
+from streamweave_lab.connectors.files.write.partitioned.open_parts import Piece
 from streamweave_lab.connectors.files.write.partitioned.recovery import check_parts, recover_parts
 from streamweave_lab.connectors.files.write.partitioned.spools import PartitionSpools
 from streamweave_lab.connectors.files.write.spooled.journal import LockedSpools
@@ -75,9 +75,9 @@ class PartitionJournal(LockedSpools):
         plan = self._parts.plan(pending.rows, self._sink.clock.wall())
         try:
             with explain_errors(self._spools.path, "written"):
-                for piece, data in with_bytes(plan, pending.rows):
+                for piece, (part, data) in plan.items():
                     self._write(piece, data)
-                    plan[piece].checksum = crc32(data, plan[piece].checksum or 0)
+                    part.checksum = crc32(data, part.checksum or 0)
         except BaseException:
             for piece in plan:
                 with suppress(OSError):

@@ -13,11 +13,14 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning
 from streamweave_lab.connectors.files.write.partitioned.periods import Periods
+from streamweave_lab.connectors.files.write.spooled.joined_rows import JoinedRows
 from streamweave_lab.connectors.files.write.spooled.spools import Limits, Part
 from streamweave_lab.grouping import grouped
 
 Row = tuple[str, bytes]
 """A key, and the row as a spool keeps it."""
+ByKey = dict[str, tuple[Any, Sequence[bytes]]]
+"""For each key, in the order of their first rows: the list or array of its rows' indexes, and those rows."""
 
 MAX_OPEN = 100_000
 """With more open parts, the oldest are finished."""
@@ -61,30 +64,29 @@ class OpenParts:
         self.next_number = state["next"]
         self.periods = Periods(self._partitioning, state["periods"])
 
-    def plan(self, rows: Sequence[Row], now: float) -> dict[Piece, Part]:
-        """Divide rows into pieces, each with its part as it is afterwards. Nothing changes before `accept`."""
+    def plan(self, rows: Sequence[Row], now: float) -> dict[Piece, tuple[Part, bytes]]:
+        """Divide rows into pieces, each with its part afterwards and its bytes. Nothing changes before `accept`."""
         found = []
-        for key, indexes in grouped((key, index) for index, (key, _) in enumerate(rows)).items():
-            own_rows = [rows[index][1] for index in indexes]
+        for key, (indexes, own_rows) in rows_by_key(rows).items():
             part = Part(**vars(self.by_key[key])) if key in self.by_key else Part(0)
             start = 0
             while start < len(indexes):
                 offset = part.size
-                end, is_full = part.add_fitting(own_rows, start, self._limits, now)
-                found.append((indexes[start], key, part, offset, end - start, is_full))
+                end, is_full, data = part.fill(own_rows, start, self._limits, now)
+                found.append((indexes[start], key, part, offset, end - start, is_full, data))
                 start, part = end, Part(0)
         plan = {}
         number = self.next_number
-        for _, key, part, offset, count, is_full in sorted(found, key=lambda each: each[0]):
+        for _, key, part, offset, count, is_full, data in sorted(found, key=lambda each: each[0]):
             if not part.number:
                 part.number = number
                 number += 1
-            plan[Piece(key, part.number, offset, count, is_full)] = part
+            plan[Piece(key, part.number, offset, count, is_full)] = part, data
         return plan
 
-    def accept(self, plan: dict[Piece, Part]) -> None:
+    def accept(self, plan: dict[Piece, tuple[Part, bytes]]) -> None:
         """Count the rows of a plan."""
-        for piece, part in plan.items():
+        for piece, (part, _) in plan.items():
             self.next_number = max(self.next_number, piece.number + 1)
             self.by_key[piece.key] = part
             if piece.is_last:
@@ -114,6 +116,15 @@ class OpenParts:
 def parts_in(state: dict[str, Any]) -> dict[str, Part]:
     """Return the open parts of a saved state, by key."""
     return {key: Part(*fields) for key, *fields in state["open"]}
+
+
+def rows_by_key(rows: Sequence[Row]) -> ByKey:
+    """Group rows. Those that were made from columns come grouped."""
+    if isinstance(rows, JoinedRows) and isinstance(rows.joined, dict):
+        return rows.joined
+    plain = list(rows)
+    indexes = grouped((key, index) for index, (key, _) in enumerate(plain))
+    return {key: (own, [plain[index][1] for index in own]) for key, own in indexes.items()}
 
 
 def with_bytes(pieces: Iterable[Piece], rows: Iterable[Row]) -> Iterator[tuple[Piece, bytes]]:

@@ -24,7 +24,6 @@ from typing import Any
 from urllib.parse import unquote
 
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning
-from streamweave_lab.grouping import grouped
 
 _HOUR = 3600.0
 _DAY = 24 * _HOUR
@@ -64,11 +63,10 @@ class Periods:
         """Return plain data for a checkpoint."""
         return [(start, *astuple(period)) for start, period in self._by_start.items()], self._reach, self._passed
 
-    def note(self, timed_keys: Iterable[tuple[str, float]]) -> None:
-        """Note the key and the event time of some rows."""
-        for key, times in grouped(timed_keys).items():
+    def note(self, spans: Iterable[tuple[str, float, float]]) -> None:
+        """Note some keys, each with the earliest and the latest event time of its new rows."""
+        for key, first, last in spans:
             start, length = _period_of(self._partitioning, key)
-            first, last = float(min(times)), float(max(times))
             if not abs(first - start) < _LONGER[-1]:  # it has no period, or one such as a birthday
                 continue
             if (period := self._by_start.get(start)) is None:

@@ -37,6 +37,8 @@ _GROUP_BYTES = 16 * BLOCK
 _LENGTH_BYTES = 4
 """How many bytes before a row give its length."""
 _length_at = Struct(">I").unpack_from
+_PROBES = 200
+"""How many values of a column are looked for again, which is quicker than counting all distinct ones."""
 _FEWEST_IN_COLUMNS = 200
 """Fewer rows are decoded more quickly one by one."""
 
@@ -183,13 +185,24 @@ class ParquetFormat(ArrowFormat):
         repeating: bool | list[str] = True
         if sample is not None and len(sample) >= _BATCH_ROWS and not any(map(pa.types.is_nested, columns.types)):
             # A dictionary of values that hardly repeat takes long to build, and makes the file larger.
-            repeating = [name for name in columns.names if len(sample[name].unique()) < 0.95 * len(sample)]
+            repeating = [name for name in columns.names if _may_repeat(sample[name])]
         return pq.ParquetWriter(file, columns, compression=self._compression or "none", use_dictionary=repeating)
 
     def _batches(self, file: IO[bytes]) -> Iterator[Any]:
         reader = pq.ParquetFile(file)
         for group in range(reader.num_row_groups):
             yield from reader.iter_batches(_BATCH_ROWS, [group], use_threads=False)
+
+
+def _may_repeat(column: Any) -> bool:
+    """Return False if hardly any of a column's first values comes again."""
+    import pyarrow.compute as pc
+
+    with suppress(pa.ArrowNotImplementedError, pa.ArrowTypeError):  # Arrow cannot compare the values of some types
+        values = column.drop_null()
+        first = values[:_PROBES].unique()
+        return len(first) < 0.9 * _PROBES or bool(pc.is_in(values, first).true_count > 1.1 * len(first))
+    return True
 
 
 def _columns(schema: Any) -> Any:

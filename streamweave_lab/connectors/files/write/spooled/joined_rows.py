@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections import UserList
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, Generic, TypeVar
+
+J = TypeVar("J")
 
 
-class JoinedRows(UserList[bytes]):
+class JoinedRows(UserList[Any], Generic[J]):
     """The list of `count` rows that `split` returns. Its slices are ordinary lists."""
 
-    def __init__(self, joined: bytes, count: int, split: Callable[[], list[bytes]]) -> None:
-        self.joined: bytes | None = joined
-        """All rows; None once they were split, since the list may change from then on."""
+    def __init__(self, joined: J, count: int, split: Callable[[], list[Any]]) -> None:
+        self.joined: J | None = joined
+        """All rows, as bytes or by partition; None once they were split, since the list may change from then on."""
         self._count = count
         self._split = split
 
@@ -30,5 +32,5 @@ class JoinedRows(UserList[bytes]):
     def __getitem__(self, index: Any) -> Any:
         return self.data[index]
 
-    def __iter__(self) -> Iterator[bytes]:
+    def __iter__(self) -> Iterator[Any]:
         return iter(self.data)

@@ -200,11 +200,7 @@ class SpoolJournal(LockedSpools):
     def _fill(self, rows: list[bytes], start: int) -> int:
         """Write the rows from the index `start` that fit into the present file. Return the index after them."""
         part = Part(**vars(self._part))  # a copy, so that a failed write counts nothing
-        now = self._sink.clock.wall()
-        end, is_full = len(rows), False
-        if (data := part.add_joined(rows, self._spools.limits, now)) is None:
-            end, is_full = part.add_fitting(rows, start, self._spools.limits, now)
-            data = b"".join(rows[start:end])
+        end, is_full, data = part.fill(rows, start, self._spools.limits, self._sink.clock.wall())
         self._open_spool().append(data)
         part.checksum = crc32(data, part.checksum or 0)
         self._part = part

@@ -14,7 +14,7 @@ spool and its file, but never half a file. Converting the spool again mends both
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, MutableSequence
+from collections.abc import Callable, Iterator, MutableSequence, Sequence
 from dataclasses import dataclass
 from functools import partial
 from math import ceil, inf
@@ -95,9 +95,16 @@ class Part:
     checksum: int | None = 0
     """The CRC-32 of its rows, kept only outside a cluster. None if it is not known."""
 
-    def add_joined(self, rows: object, limits: Limits, now: float) -> bytes | None:
+    def fill(self, rows: Sequence[bytes], start: int, limits: Limits, now: float) -> tuple[int, bool, bytes]:
+        """Like `add_fitting`, but also return the bytes of those rows."""
+        if not start and (data := self._add_joined(rows, limits, now)) is not None:
+            return len(rows), False, data
+        end, is_full = self.add_fitting(rows, start, limits, now)
+        return end, is_full, b"".join(rows[start:end])
+
+    def _add_joined(self, rows: object, limits: Limits, now: float) -> bytes | None:
         """Count rows that are still joined, and return their bytes, if they do not fill the file. Otherwise None."""
-        if not isinstance(rows, JoinedRows) or rows.joined is None:
+        if not isinstance(rows, JoinedRows) or not isinstance(rows.joined, bytes):
             return None
         if self.size + len(rows.joined) > (limits.size or inf) or self.rows + len(rows) >= (limits.rows or inf):
             return None
@@ -107,7 +114,7 @@ class Part:
         self.rows += len(rows)
         return rows.joined
 
-    def add_fitting(self, rows: list[bytes], start: int, limits: Limits, now: float) -> tuple[int, bool]:
+    def add_fitting(self, rows: Sequence[bytes], start: int, limits: Limits, now: float) -> tuple[int, bool]:
         """Count the rows from the index `start` that fit. Return the index after them, and whether the file is full."""
         if not self.rows:
             self.since = now
