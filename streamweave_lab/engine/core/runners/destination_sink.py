@@ -30,8 +30,12 @@ from streamweave_lab.graph.own_names import users_hook
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.destination_sink import DestinationSink
     from streamweave_lab.connector_base.driver.common import Driver
+    from streamweave_lab.engine.core.batch_size import TurnCost
     from streamweave_lab.engine.core.channel import Channel
     from streamweave_lab.graph.batch import Barrier
+
+_LEAST_OF_COLUMNS = 128
+"""In a smaller batch, each row may cost a write to its partition. Rows then seem slow, and the batches never grow."""
 
 
 @dataclass
@@ -67,6 +71,11 @@ class DestinationRunner(SelectiveRunner):
         self._unwritten = Ledger()
         # A file sink does not mind if it gets a watermark only after some later rows.
         self._ignores_watermarks |= users_hook(node, ("advanced",)) is None
+
+    def size_batches(self, cost: TurnCost) -> None:
+        """Have `cost` size the batches of a sink on columns, but not below the size at which columns pay."""
+        super().size_batches(cost)
+        self.lowest_limit = _LEAST_OF_COLUMNS
 
     def turn_ended(self, taken: int, seconds: float, now: float) -> None:
         """Account for a turn, and for the writes since the last one."""

@@ -16,6 +16,7 @@ import streamweave_lab as sw
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.copied import ArrowBlock
 from streamweave_lab.connectors import ArrowFile, CSVFile, JSONLinesFile, Parquet, ParquetFile
+from streamweave_lab.engine.core.batch_size import TurnCost
 from streamweave_lab.testing import Drive
 from tests.connectors.driven import kill
 from tests.connectors.on_worker import OnWorker
@@ -199,3 +200,16 @@ def test_a_long_file_may_have_values_that_arrow_cannot_compare(tmp_path):
     rows = [{"a": Decimal(n)} for n in range(2000)]
     Drive(ParquetFile("out", tmp_path / "out", pa.schema({"a": pa.decimal32(8, 2)}))).batch(rows).finish()
     assert pq.read_table(tmp_path / "out").to_pylist() == rows
+
+
+def test_slow_turns_do_not_cut_columns_into_batches_of_a_few_rows(tmp_path, monkeypatch):
+    pq.write_table(pa.table({"n": range(1000), "k": [0, 1] * 500}), tmp_path / "in")
+
+    async def main():
+        sink = CSVFile("out", tmp_path / "out", partition_by="k")
+        run = sw.Graph("g", Parquet("in", tmp_path / "in") >> sink).start()
+        await run.done()
+        return run.core.by_name["out"].limit
+
+    monkeypatch.setattr(TurnCost, "next_limit", lambda *_: 4)
+    assert asyncio.run(main()) > 100
