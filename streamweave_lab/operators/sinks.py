@@ -31,7 +31,7 @@ from streamweave_lab.operators.contents.facts import Held, Item
 from streamweave_lab.operators.function_base import NOT_VALUES, C, FunctionNode, check_value, is_async
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.expiry import ExpiringNode, keyed_state
-from streamweave_lab.operators.keyed.table import HasTables, Table
+from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.restoring import own_dict
@@ -67,7 +67,7 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, TakesColumns, Generic[T]):
     _stores_fields = True
     _collected: CollectedItems | None = None
     """None until a run opens the sink."""
-    _item_table: CollectedTable | None = None
+    _item_table: GrowingList | None = None
     """Wraps `_collected`, so that a checkpoint can write only the new ones."""
 
     spread = "anywhere"
@@ -76,6 +76,10 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, TakesColumns, Generic[T]):
     def items(self) -> list[T]:
         """The items in the order in which they arrived. Raises: NotRunningError on a drawing."""
         return self._opened_items().as_list()
+
+    def _all_items(self) -> CollectedItems | list[T]:
+        """Return the items without making their rows. A subclass may have replaced `items`."""
+        return self._opened_items() if type(self) is Collect else self.items
 
     def _opened_items(self) -> CollectedItems:
         if self._collected is None:
@@ -106,7 +110,10 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, TakesColumns, Generic[T]):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Keep the items."""
-        self._opened_items().add_rows(batch.items)
+        self._all_items().extend(batch.items)
+
+    def _fields_needed(self) -> frozenset[str] | str:
+        return frozenset() if type(self) is Collect else "a subclass may have its own list of items"
 
     def _take_columns(self, columns: Any, times: Any) -> None:
         self._opened_items().add_columns(columns)
@@ -124,8 +131,10 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, TakesColumns, Generic[T]):
 
     def _state_tables(self) -> Sequence[Table]:
         """Return the wrapper of the list, and make a new one if the list was replaced."""
-        if self._item_table is None or self._item_table.items is not self._collected:
-            self._item_table = CollectedTable(self._opened_items())
+        items = self._all_items()
+        table = CollectedTable(items) if isinstance(items, CollectedItems) else GrowingList(items)
+        if self._item_table is None or self._item_table.values is not table.values:
+            self._item_table = table
         return (self._item_table,)
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:

@@ -190,3 +190,36 @@ def test_the_function_gets_the_numbers_of_a_csv_and_the_configuration(tmp_path):
 def test_a_wrong_argument_is_refused(f, options, words):
     with pytest.raises(GraphError, match=words):
         sw.MapBatches("it", f, **options)
+
+
+def test_a_stray_field_fails_only_its_own_row():
+    rows = [{"a": n, "b": 1} | ({"note": "x"} if n == 5 else {}) for n in range(20)]
+    out, bad = through(lambda frame: frame.assign(p=frame.to_numpy() @ [1, 2]), rows)
+    assert ([row["p"] for row in out], [each.item for each in bad]) == ([n + 2 for n in range(20) if n != 5], [rows[5]])
+
+
+def test_nan_beside_texts_is_a_missing_text():
+    rows = [{"shop": "a"}, {"shop": float("nan")}]
+    out, _ = through(lambda frame: frame.assign(big=frame["shop"].str.upper())[["big"]], rows)
+    assert out == [{"big": "A"}, {"big": None}]
+
+
+@pytest.mark.parametrize(
+    "f",
+    [
+        lambda frame: frame.groupby("shop")[["at"]].apply(lambda group: group),
+        lambda frame: frame.set_index(-frame["at"].to_numpy()),
+    ],
+)
+def test_the_index_restores_the_order_only_if_it_has_the_positions(f):
+    assert [row["at"] for row in through(f)[0]] == [*range(600)]
+
+
+@pytest.mark.parametrize(
+    ("f", "library"),
+    [(lambda frame: frame.sort("shop"), "polars"), (lambda frame: frame.sort_values("shop").set_index("at"), "pandas")],
+)
+def test_rows_that_come_back_in_an_unknown_order_are_refused(f, library):
+    out, bad = through(f, ROWS[:100], format=library)
+    assert (out, len(bad)) == ([], 100)
+    assert "in another order" in str(bad[0].error)

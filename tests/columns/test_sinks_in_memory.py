@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pickle
+from collections import deque
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
@@ -184,3 +185,31 @@ def test_a_select_behind_parquet_still_names_a_misspelt_column_and_refuses_a_tim
     pq.write_table(TABLE.append_column("at", pa.array([2**60] * 3000, pa.timestamp("us"))), tmp_path / "b.parquet")
     with pytest.raises(RunFailedError, match="'at' cannot be read"):
         collected(Parquet("rows", tmp_path / "b.parquet") >> sw.Select("s", "n"))
+
+
+def test_some_rows_of_a_table_with_string_views_can_be_kept():
+    table = pa.table({"key": pa.array(["a", "b", "a"], pa.string_view()), "n": [1, 2, 3]})
+    run = sw.Graph("g", sw.Replay("rows", table) >> sw.Latest("out", "key")).run_to_end()
+    assert run["out"].items == {"a": {"key": "a", "n": 3}, "b": {"key": "b", "n": 2}}
+
+
+class OwnList(sw.Collect):
+    items = None
+
+    def opened(self):
+        self.items = []
+
+
+class LastThree(sw.Collect):
+    def opened(self):
+        self._items = deque(maxlen=3)
+
+
+@pytest.mark.parametrize(("kind", "first"), [(OwnList, 0), (LastThree, 2997)])
+def test_a_subclass_of_collect_gets_the_items_into_its_own_list(kind, first):
+    async def main():
+        run = sw.Graph("g", sw.Replay("rows", TABLE) >> kind("out")).start()
+        await run.done()
+        return run["out"].to_pandas()
+
+    assert run_virtual(main())["n"].tolist() == [*range(first, 3000)]

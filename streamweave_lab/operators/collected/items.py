@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Generator, Sequence
+from itertools import chain
 from threading import Lock
 from typing import Any
 
@@ -59,7 +60,11 @@ class CollectedItems(Sequence[Any]):
         offset = (index - self._starts[number]) // _ROWS_AT_ONCE * _ROWS_AT_ONCE
         return self._starts[number] + offset, list(self._parts[number][offset : offset + _ROWS_AT_ONCE])
 
-    def add_rows(self, items: list[Any]) -> None:
+    def copy(self) -> list[Any]:
+        """Return the items as a new list, and leave the columns as they are."""
+        return [*chain.from_iterable(self.parts())]
+
+    def extend(self, items: list[Any]) -> None:
         """Add some items."""
         if self._parts:
             self._add_part(list(items))
@@ -71,7 +76,7 @@ class CollectedItems(Sequence[Any]):
         from streamweave_lab.columns.copied import copy_of
 
         if self._is_handed_out or len(columns) < _FEWEST_ROWS:
-            self.add_rows(columns.tolist())
+            self.extend(columns.tolist())
         else:
             self._add_part(copy_of(columns))
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
-from streamweave_lab.columns.arrays import is_plain
+from streamweave_lab.columns.arrays import is_plain, without_nan
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.copied import ArrowBlock, copy_of
 from streamweave_lab.columns.derived import DerivedBlock, fields_of
@@ -19,7 +19,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.dict_rows import as_dicts
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.calls.attempts import WrongResultsError
-from streamweave_lab.operators.frames.formats import array_of_cells, arrays_in, as_format
+from streamweave_lab.operators.frames.formats import array_of_cells, arrays_in, as_format, check_order
 from streamweave_lab.operators.function_base import Failed
 from streamweave_lab.operators.reshaping.base import Row, row_of
 
@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.frames.map_batches import MapBatches
 
 _Arrays = dict[str, Any]
+_MOST_PYTHON_ROWS = 4096
+"""Arrow keeps the event loop waiting while it converts a column of Python values."""
 _MOST_FIELDS = 10_000
 """With more, the names of the fields are probably data, and a table of them would be huge."""
 
@@ -39,7 +41,9 @@ class TableCalls:
         self._format = node.format
         self._most_rows = node.batch
         self._types: dict[str, Any] = {}
-        """The latest type of each field. A field keeps its column and type in a batch in which it has no value."""
+        """The latest type of each field. It keeps that in a batch in which it has no value."""
+        self._accepted: dict[str, None] = {}
+        """The fields of the calls that have succeeded. Each has a column, also if no row of a batch has it."""
         self.is_stopped = False
         """Set from any thread, to have no further call begin."""
 
@@ -51,7 +55,8 @@ class TableCalls:
         results = []
         failed: Failed = []
         everything = range(len(items))
-        todo = [everything[start : start + self._most_rows] for start in everything[:: self._most_rows]][::-1]
+        size = self._most_rows if isinstance(items, Columns) else min(self._most_rows, _MOST_PYTHON_ROWS)
+        todo = [everything[start : start + size] for start in everything[::size]][::-1]
         while todo and not self.is_stopped:
             span = todo.pop()
             try:
@@ -72,10 +77,13 @@ class TableCalls:
             if array.null_count == len(array) and name in self._types:
                 given[name] = pa.nulls(len(array), self._types[name])
         types = {name: array.type for name, array in given.items() if not pa.types.is_null(array.type)}
-        self._types = types | self._types  # an odd value changes a known type only if the function accepts it
+        if len(self._types) < _MOST_FIELDS:
+            self._types = types | self._types  # an odd value changes a known type only if the function accepts it
         table, given = as_format(given, self._format)
         arrays = arrays_in(f(table), len(items), self._name)
+        check_order(given, arrays, self._name)
         self._types |= types
+        self._accepted |= dict.fromkeys(given)
         # The other columns keep the values that have come, of which Arrow may have lost the class or the zone.
         changed = {name: array for name, array in arrays.items() if not _is_same(given.get(name), array)}
         if isinstance(items, Columns):
@@ -87,9 +95,9 @@ class TableCalls:
         if isinstance(items, Columns):
             with suppress(NeedsRows):
                 table = items.table()
-                return dict(zip(table.schema.names, table.columns, strict=True))
+                return dict(zip(table.schema.names, map(without_nan, table.columns), strict=True))
         rows = [item if type(item) is dict else row_of(item) for item in items]
-        names = dict.fromkeys(chain(self._types, *rows))
+        names = dict.fromkeys(chain(self._accepted, *rows))
         if len(names) > _MOST_FIELDS or not {str}.issuperset(map(type, names)):
             raise ValueError(
                 f"a table can have up to {_MOST_FIELDS:,} fields, whose names are texts; "

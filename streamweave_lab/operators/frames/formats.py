@@ -11,21 +11,26 @@ from typing import Any
 
 import numpy as np
 import pyarrow as pa
+import pyarrow.compute as pc
 
 from streamweave_lab.columns.arrays import is_plain, plain_array
 from streamweave_lab.operators.calls.attempts import WrongResultsError
 from streamweave_lab.showing import how_many, show
 
+_FEWEST_TO_TELL = 16
+"""Fewer rows may turn into each other by chance, as when a function swaps two columns."""
+
 
 def array_of_cells(name: str, cells: list[Any]) -> Any:
     """Return the values of a field as an Arrow array. Raises: TypeError if Arrow would change or cannot hold some."""
+    cells = [None if type(each) is float and each != each else each for each in cells]  # also beside texts
     kinds = set(map(type, cells)) - {NoneType}
     sorts: set[object] = {float} if kinds <= {int, float, np.int64, np.float64} else {*kinds}
     if all(issubclass(kind, datetime) for kind in kinds):
         sorts = {str(each.tzinfo) for each in cells if each is not None}
     if len(sorts) <= 1:
         with suppress(pa.ArrowException, OverflowError, TypeError, ValueError):
-            return plain_array(pa.array(cells, from_pandas=float not in kinds))
+            return plain_array(pa.array(cells, from_pandas=True))
     listed = " and ".join(sorted(kind.__name__ for kind in kinds))
     raise TypeError(
         f"a table cannot hold the {listed} in the field {show(name, 80)}; "
@@ -89,12 +94,30 @@ def arrays_in(answer: Any, rows: int, node: str) -> dict[str, Any]:
     return arrays
 
 
+def check_order(given: dict[str, Any], returned: dict[str, Any], node: str) -> None:
+    """Raise WrongResultsError if several columns show that the given rows have come back in another order."""
+    names = [name for name, array in returned.items() if name in given and array.type == given[name].type]
+    names = [name for name in names if is_plain(given[name].type)]
+    changed = [name for name in names if not given[name].equals(returned[name])]
+    if len(changed) < 2 or any(pc.min_max(given[name]) != pc.min_max(returned[name]) for name in changed):
+        return
+    numbers = [*map(str, range(len(names)))]
+    before, after = (pa.table([each[name] for name in names], names=numbers) for each in (given, returned))
+    order = [(number, "ascending") for number in numbers]
+    if len(before) >= _FEWEST_TO_TELL and before.sort_by(order).equals(after.sort_by(order)):
+        raise WrongResultsError(
+            f"the function of {node} returned its rows in another order, so they would get each other's event "
+            f"times; leave out the sorting, or undo it before you return the table"
+        )
+
+
 def _pandas_columns(frame: Any) -> list[tuple[str, Any]]:
-    index = frame.index
-    if levels := [name for name in index.names if name is not None and name not in frame.columns]:
+    if levels := [name for name in frame.index.names if name is not None and name not in frame.columns]:
         frame = frame.reset_index(levels)
-    elif index.names == [None] and index.dtype.kind == "i" and not index.is_monotonic_increasing:
-        frame = frame.sort_index()  # the rows must meet their event times again
+    index = frame.index.get_level_values(-1)
+    may_be_shuffled = index.name is None and index.dtype.kind == "i" and not index.is_monotonic_increasing
+    if may_be_shuffled and np.array_equal(np.sort(index), np.arange(len(index))):
+        frame = frame.take(index.argsort())  # the rows must meet their event times again
     return [(str(name), _array_of_series(series)) for name, series in frame.items()]
 
 

@@ -34,15 +34,17 @@ class MapBatches(Step[Any, dict[str, Any]], FunctionNode, TakesColumns):
         sw.MapBatches("score", lambda frame: frame.assign(p=frame["qty"] * 0.1))
 
     - `f` returns as many rows as it got, in their order, as a table of pandas, Polars or Arrow. It may add, change and
-      drop columns. Each row keeps its event time. If `f` sorts a pandas frame, the index restores the order.
+      drop columns. Each row gets the event time of its position, so do not sort. A sorted pandas frame is put back in
+      order if it has kept its index. Other sorting is refused where the values show it.
     - `format` says what `f` gets: "pandas", "polars", or "arrow" for a `pyarrow.Table`. In pandas, whole numbers and
-      truth values with gaps have the types Int64 and boolean, and NaN in a result is a missing value.
+      truth values with gaps have the types Int64 and boolean. NaN in an item, or from pandas, is a missing value.
     - `batch` is the most rows in one call. The node never waits for more, and gives a slow function fewer. So the
       result for a row must not depend on the other rows: use `Window` or `Rolling` for means, ranks and the like.
     - With `config=ShopConfig` the node calls `f(table, config)` with the current configuration.
 
     The items may come as columns, or as dicts or objects whose values Arrow can hold. `f` runs in a thread, so the
-    kernel stays free. `run_to_end()` calls it directly.
+    kernel stays free. `run_to_end()` calls it directly. Dicts have no schema, so a column is of floats if some row of
+    the call has a float there, and also in pandas while no row has had a value in it.
 
     If `f` raises, it is called again with each half of the rows, until the bad rows are found. These leave by `error`,
     and all others pass. So `f` may get a row several times. If it returns no table, or another number of rows, all

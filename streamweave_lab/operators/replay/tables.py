@@ -243,11 +243,13 @@ class _ArrowTable(ReplayedTable):
 
     def _values(self, prepared: Any, name: Any, rows: _Rows) -> list[Any]:
         if isinstance(rows, slice):
-            part = prepared[name][rows]
-        else:  # `take` on the whole column would join all its chunks first
-            part = prepared[name][rows[0] : rows[-1] + 1].take([index - rows[0] for index in rows])
-        cells: list[Any] = part.to_pylist()
-        return cells
+            return list(prepared[name][rows].to_pylist())
+        part = prepared[name][rows[0] : rows[-1] + 1]  # `take` on the whole column would join all its chunks first
+        indexes = [index - rows[0] for index in rows]
+        try:
+            return list(part.take(indexes).to_pylist())
+        except NotImplementedError:  # Arrow has no `take` for string views
+            return [part[index].as_py() for index in indexes]
 
     def _column(self, prepared: Any, rows: slice, name: str) -> Any:
         return prepared[name][rows] if name in prepared.schema.names else None

@@ -24,11 +24,12 @@ from typing import Any, cast
 from streamweave_lab.errors import NotRunningError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Failure, details_of
-from streamweave_lab.graph.facts import facts_of, overridden_hooks
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, to_cell_value
 from streamweave_lab.graph.items.redaction import Redact, show_item
+from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.masking.hiding import hide_undeclared
 from streamweave_lab.operators.collected.items import CollectedItems
 from streamweave_lab.operators.contents.facts import Shown
@@ -102,7 +103,7 @@ def _local_table(node: Any, feature: str) -> dict[Any, Any]:
     """Return `columns_of` the node. What a Collect holds as columns becomes an ArrowColumn in the place of a list."""
     held = facts_of(node).contents()
     parts = [*filter(None, held.parts())] if isinstance(held, CollectedItems) else []
-    if all(isinstance(part, list) for part in parts):
+    if not any(isinstance(part, InColumns) for part in parts):
         return columns_of(node, feature)
     from streamweave_lab.operators.collected.arrow_columns import joined_columns
 
@@ -123,7 +124,7 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
 
     facts = facts_of(node)
     if facts.keeps == "all":
-        return columns_of_items(each_shown(node.items.copy() if overridden_hooks(node) else node._opened_items()[:]))
+        return columns_of_items(each_shown([*node._all_items().copy()]))
     if facts.keeps == "latest":
         latest = node.items.copy()
         key_column = list(latest) if keys and _needs_key(node._key) else None

@@ -144,7 +144,7 @@ class Reader:
         if not self._only_grows:
             return False
         before = self._items_id
-        self._items_id = id(facts_of(node).contents())
+        self._items_id = id(node._all_items())
         points = None if self.maker is None else self.maker.points
         return points is not None and before == self._items_id and points.plan == plan and points.rows <= self.total
 
@@ -164,7 +164,7 @@ class Reader:
         is_unredacted = self._origin.redact is show_item
         if facts_of(node).keeps == "all":
             for begin in range(done, self.total, size):
-                items = facts_of(node).contents()[begin : min(begin + size, self.total)]
+                items = node._all_items()[begin : min(begin + size, self.total)]
                 rows = _rows(items) if is_unredacted else [read((None, None, each, None)) for each in items]
                 yield items, _column_getter(rows)
             return

@@ -53,6 +53,6 @@ def test_the_texts_that_checkpoints_hold_stay_the_same():
 
 def test_only_expressions_and_their_operations_compare_a_symbol():
     package = Path(sw.__file__).parent
-    files = [file for folder in ("graph", "columns", "cluster") for file in (package / folder).rglob("*.py")]
+    files = package.rglob("*.py")
     comparing = {file.name for file in files if re.search(r"\.symbol (==|!=|in|not in) ", file.read_text("utf-8"))}
     assert comparing == {"expressions.py", "operand_uses.py"}

@@ -30,10 +30,8 @@ def advice_on_rows(core: Core, uptime: float) -> dict[str, str]:
         if not isinstance(node, OnColumns) or not node._columns_problem:
             continue
         if node._rows_instead >= max(many, _items(core.by_name[name]) / 10):
-            advice[name] = (
-                f"many batches become rows at {name}, which are much slower than columns: {node._columns_problem}; "
-                f"if you can, convert or leave out such values earlier"
-            )
+            remedy = "; if you can, convert or leave out such values earlier" if core.by_name[name].ins else ""
+            advice[name] = f"many batches become rows at {name}, which is much slower: {node._columns_problem}{remedy}"
     return advice
 
 
@@ -43,12 +41,9 @@ def _items(runner: RunnerBase) -> int:
 
 def _remedy(runner: RunnerBase) -> str:
     if not runner.ins:
-        return "if you can, read the table as it is, and convert its values with sw.Assign or sw.SetTime"
+        return "if you can, leave that out, and convert values with a later sw.Assign or sw.SetTime"
     if runner.facts.keeps == "all":
         return "write a large result to a sw.connectors.ParquetFile"
     if runner.facts.functions and runner.outs.keys() - {"error"}:
-        return (
-            "instead of a function of one row, write expressions with sw.col and sw.when, as in sw.Assign and "
-            "sw.Filter, or give sw.MapBatches a function of a whole frame"
-        )
+        return "write it with sw.col and sw.when, or give sw.MapBatches a function of a whole frame"
     return "a sw.Filter and a sw.Select before it make the rows fewer and smaller"

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any
 
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS, TurnCost
+from streamweave_lab.engine.core.columns.plan import RowsChannel
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.engine.core.runners.pool import Owner, WorkBatch, WorkerQueue
 from streamweave_lab.engine.core.runners.pool_map import WorkersRunner
@@ -15,6 +16,7 @@ from streamweave_lab.operators.frames.map_batches import MapBatches
 _CALL_SECONDS = 0.2
 """The rows of a call should take so long. A checkpoint or a drain waits for about three calls."""
 _FIRST_ROWS = 16
+_ROWS_AT_ONCE = 1024
 
 
 class FramesRunner(WorkersRunner):
@@ -46,7 +48,8 @@ class FramesRunner(WorkersRunner):
         super().cancel()
 
     def _new_worker(self, owner: Owner) -> WorkerQueue:
-        return WorkerQueue(self.node.name, owner, partial(_call, self.node, self.fails_at_errors))
+        makes_rows = any(isinstance(channel, RowsChannel) for channel in self.outs["out"])
+        return WorkerQueue(self.node.name, owner, partial(_call, self.node, self.fails_at_errors, makes_rows))
 
     def _items_of(self, slots: list[Any]) -> Any:
         return _Parts([slot.batch.items for slot in slots])
@@ -76,6 +79,9 @@ class _Parts(Sequence[Any]):
         raise IndexError(index)
 
 
-def _call(node: MapBatches, ends_at_error: bool, work: WorkBatch) -> None:
+def _call(node: MapBatches, ends_at_error: bool, makes_rows: bool, work: WorkBatch) -> None:
     parts: Any = work.items
     work.out, work.failed = node._calls.outcome(work.program.function, parts.batches, ends_at_error=ends_at_error)
+    if makes_rows:  # the edge would make all of them in one turn of the event loop
+        pieces = (work.out[start : start + _ROWS_AT_ONCE] for start in range(0, len(work.out), _ROWS_AT_ONCE))
+        work.out = [row for piece in pieces for row in piece]
