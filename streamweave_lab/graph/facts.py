@@ -128,6 +128,8 @@ class Facts(NamedTuple):
     """How to make it go by event time, if it has an option for that."""
     sorts: bool = False
     """Whether it sends its results in the order of event time, however its items arrive."""
+    sorts_columns: bool = False
+    """Whether it can hold and sort whole batches of columns. Such a node is a `SortingNode`."""
     equal_times_matter: Collection[str] = ()
     """If it sorts: the inputs on which the arrival of items with one key and event time still changes its results."""
     ranks: bool = False

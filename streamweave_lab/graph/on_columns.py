@@ -111,6 +111,15 @@ def as_rows(batch: Batch) -> Batch:
     return rows
 
 
+def items_at(items: Any, indexes: Collection[int]) -> list[Any]:
+    """Return some items of a list or of columns. Making rows together is far quicker than one by one."""
+    if not isinstance(items, InColumns):
+        return [*map(items.__getitem__, indexes)]
+    import numpy as np
+
+    return [*cast(Any, items).at(np.fromiter(indexes, int))]
+
+
 def times_of_results(results: Any, times: Any, failed: Collection[int]) -> Any:
     """Return the event times for the results of a batch's first items, of which those at `failed` have none."""
     if times is None:

@@ -77,9 +77,13 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, TakesColumns, Generic[T]):
         """The items in the order in which they arrived. Raises: NotRunningError on a drawing."""
         return self._opened_items().as_list()
 
+    @property
+    def _has_usual_list(self) -> bool:
+        return type(self).items is Collect.items
+
     def _all_items(self) -> CollectedItems | list[T]:
         """Return the items without making their rows. A subclass may have replaced `items`."""
-        return self._opened_items() if type(self) is Collect else self.items
+        return self._opened_items() if self._has_usual_list else self.items
 
     def _opened_items(self) -> CollectedItems:
         if self._collected is None:
@@ -113,7 +117,7 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, TakesColumns, Generic[T]):
         self._all_items().extend(batch.items)
 
     def _fields_needed(self) -> frozenset[str] | str:
-        return frozenset() if type(self) is Collect else "a subclass may have its own list of items"
+        return frozenset() if self._has_usual_list else "a subclass has its own list of items"
 
     def _take_columns(self, columns: Any, times: Any) -> None:
         self._opened_items().add_columns(columns)

@@ -220,6 +220,12 @@ def test_the_index_restores_the_order_only_if_it_has_the_positions(f):
     [(lambda frame: frame.sort("shop"), "polars"), (lambda frame: frame.sort_values("shop").set_index("at"), "pandas")],
 )
 def test_rows_that_come_back_in_an_unknown_order_are_refused(f, library):
-    out, bad = through(f, ROWS[:100], format=library)
-    assert (out, len(bad)) == ([], 100)
+    out, bad = through(f, ROWS[:50], format=library)
+    assert (out, len(bad)) == ([], 50)
     assert "in another order" in str(bad[0].error)
+
+
+def test_a_function_that_fails_for_every_row_gets_a_warning():
+    with pytest.warns(RuntimeWarning, match="failed for each of the first 100 rows, with KeyError"):
+        out, bad = through(lambda table: table["qyt"], pa.Table.from_pylist(ROWS[:120]), format="arrow")
+    assert (out, [each.item for each in bad]) == ([], ROWS[:120])

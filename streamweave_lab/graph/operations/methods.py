@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import timedelta
+from datetime import time, timedelta, timezone
 from types import FunctionType, NoneType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.graph.fields.on_rows import Function, function_of
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.values.equality import disambiguate_time
+from streamweave_lab.graph.values.node_warnings import warn_once
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
@@ -120,3 +121,24 @@ def on_rows(expression: Expression, settle: bool) -> Function:
     if settle and expression._gives in ("datetime", "element"):
         return lambda item: disambiguate_time(function(item))
     return function
+
+
+def periods(expression: Expression, settle: bool) -> Function:
+    """Return `truncate` as a function of an item. It warns if UTC offsets without a zone give one day two starts."""
+    start_of = on_rows(expression, settle)
+    last: Any = None
+
+    def watched(item: Any) -> Any:
+        nonlocal last
+        start = start_of(item)
+        if start != last and type(getattr(start, "tzinfo", None)) is timezone and start.time() == time():
+            if last is not None and last.date() == start.date():
+                warn_once(
+                    "data.mixed_offsets",
+                    f"{expression} gives one day two starts, because its times have different UTC offsets and no zone; "
+                    f'name the zone first, as in .dt.convert_time_zone("Europe/Berlin"), or use .dt.date()',
+                )
+            last = start
+        return start
+
+    return watched

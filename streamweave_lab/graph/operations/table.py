@@ -177,7 +177,7 @@ _ROWS = (
 
     *(_method(f"dt.{name}", _TIME, "int", part, f"dates.{name}") for name, part in dates.PARTS.items()),
     _method("dt.date", _TIME, "date", dates.day_of, "dates.day_of"),
-    _method("dt.truncate", _TIME, "datetime", dates.truncate, "dates.truncate"),
+    _method("dt.truncate", _TIME, "datetime", dates.truncate, "dates.truncate")._replace(on_rows=methods.periods),
     _method("dt.strftime", _TIME, "str", time_texts.strftime, "dates.strftime"),
     _method("dt.convert_time_zone", _TIME, "datetime", dates.convert_time_zone, "dates.convert_time_zone"),
     _method("dt.replace_time_zone", _TIME, "datetime", dates.replace_time_zone, "dates.replace_time_zone"),

@@ -60,8 +60,6 @@ class HoldingNode(Node):
     """The last multiple of `every` that the frontier has passed. Earlier items are late."""
     _hold: int = 1_000_000
     """The most items that the node may hold, as counted in `holds`."""
-    _can_leap = False
-    """Whether its results are the same if it passes many multiples at once, as long as the same items are late."""
 
     def _advance_every(self, every: Duration, hold: int) -> None:
         """Advance at the multiples of `every` seconds. Raises: GraphError if `every` or `hold` is out of range."""

@@ -74,6 +74,7 @@ class Merge(Step[T, T], SortingNode):
             multiplies=False,
             depends_on_order=False,
             sorts=True,
+            sorts_columns=True,
             lineage="kept items",
             waits_for="frontier",
             postpones=True,

@@ -24,7 +24,6 @@ _FEWEST_ROWS = 48
 class SortingNode(HoldingNode, TakesColumns):
     """A node that sends one item for each that it takes, in the order of event time."""
 
-    _can_leap = True
     _waiting_columns: WaitingColumns | None = None
     """None until columns come, because it needs NumPy."""
     _columns_at_once = 512

@@ -18,6 +18,7 @@ from streamweave_lab.columns.vector import vector_of
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.dict_rows import as_dicts
 from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.graph.values.node_warnings import warn_once
 from streamweave_lab.operators.calls.attempts import WrongResultsError
 from streamweave_lab.operators.frames.formats import array_of_cells, arrays_in, as_format, check_order
 from streamweave_lab.operators.function_base import Failed
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
 _Arrays = dict[str, Any]
 _MOST_PYTHON_ROWS = 4096
 """Arrow keeps the event loop waiting while it converts a column of Python values."""
+_MANY_REFUSED = 100
 _MOST_FIELDS = 10_000
 """With more, the names of the fields are probably data, and a table of them would be huge."""
 
@@ -44,6 +46,7 @@ class TableCalls:
         """The latest type of each field. It keeps that in a batch in which it has no value."""
         self._accepted: dict[str, None] = {}
         """The fields of the calls that have succeeded. Each has a column, also if no row of a batch has it."""
+        self._refused = 0
         self.is_stopped = False
         """Set from any thread, to have no further call begin."""
 
@@ -69,7 +72,20 @@ class TableCalls:
                     return _joined(results), [(span.start, error)]
                 else:
                     failed += [(index, error) for index in span]
+                    self._note_refusals(len(span), error)
         return _joined(results), failed
+
+    def _note_refusals(self, rows: int, error: BaseException) -> None:
+        """Warn in `run_to_end()`, which shows nothing meanwhile, if the function itself seems to be wrong."""
+        before = self._refused
+        self._refused += rows
+        if before < _MANY_REFUSED <= self._refused and not self._accepted:
+            warn_once(
+                "data.all_refused",
+                f"its function has failed for each of the first {_MANY_REFUSED} rows, with {type(error).__name__}, and "
+                f'the search for bad rows is slow; check the function and format="{self._format}", and disconnect the '
+                f"port error to see the traceback",
+            )
 
     def _call(self, f: Callable[[Any], Any], items: Any) -> Sequence[Any]:
         given = self._arrays(items)

@@ -18,7 +18,7 @@ from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import is_named
 from streamweave_lab.graph.items.stopping import stopper_of
 from streamweave_lab.graph.node import Step
-from streamweave_lab.graph.on_columns import TakesColumns, times_of_results
+from streamweave_lab.graph.on_columns import TakesColumns, items_at, times_of_results
 from streamweave_lab.operators.function_base import FunctionNode
 from streamweave_lab.showing import show
 
@@ -47,7 +47,8 @@ class MapBatches(Step[Any, dict[str, Any]], FunctionNode, TakesColumns):
     the call has a float there, and also in pandas while no row has had a value in it.
 
     If `f` raises, it is called again with each half of the rows, until the bad rows are found. These leave by `error`,
-    and all others pass. So `f` may get a row several times. If it returns no table, or another number of rows, all
+    and all others pass. So `f` may get a row several times, and many bad rows take long.
+    If it returns no table, or another number of rows, all
     rows of that call leave by `error`.
 
     Raises: GraphError if an argument is out of range; MissingExtraError without the extra `tables`.
@@ -124,6 +125,6 @@ class MapBatches(Step[Any, dict[str, Any]], FunctionNode, TakesColumns):
             batch, rest = batch.split(index)
             stopper.given_back.append(rest)
             stopper.stops_for(rest.items[0], error, rest.times[0] if rest.times else None, is_inside=False)
-        for index, error in failed:
-            self.reject(batch.items[index], error, batch.times[index] if batch.times else None)
+        for (index, error), item in zip(failed, items_at(batch.items, dict(failed)), strict=True):
+            self.reject(item, error, batch.times[index] if batch.times else None)
         self.send("out", out, times_of_results(out, batch.times, dict(failed)))

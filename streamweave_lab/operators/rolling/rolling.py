@@ -161,6 +161,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
             by_arrival=not self._is_by_time,
             order_remedy="let the rows of a key have different times",
             sorts=True,
+            sorts_columns=True,
             equal_times_matter=("in",) if chooses_rows else (),
             waits_for="frontier",
             postpones=True,

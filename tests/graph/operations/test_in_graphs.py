@@ -185,3 +185,15 @@ def test_a_csv_file_keeps_the_texts_from_which_its_event_time_is_read(tmp_path, 
     window = sw.Window("window", {"v": sw.max(sw.col("zip").str.slice(0, 2))}, sw.Tumbling("1min"))
     run = run_of(CSV("rows", file, time=time, zone="UTC", types={"a": str, "zip": str}), window)
     assert (column(run, "start"), column(run)) == ([datetime(2024, 3, 1, 9, 30, tzinfo=UTC)], ["10"])
+
+
+def test_offsets_that_split_a_day_get_a_warning_whose_advice_works(tmp_path):
+    (tmp_path / "a.csv").write_text("at\n" + "2024-10-27T01:00+02:00\n" * 300 + "2024-10-27T05:00+01:00\n" * 300)
+
+    def days(at):
+        path = sw.connectors.CSV("rows", tmp_path / "a.csv") >> sw.Assign("more", day=at.dt.truncate("1d"))
+        return {row["day"] for row in sw.Graph("g", path >> sw.Collect("out")).run_to_end()["out"].items}
+
+    with pytest.warns(RuntimeWarning, match="one day two starts.*convert_time_zone"):
+        assert len(days(sw.col("at"))) == 2
+    assert len(days(sw.col("at").dt.convert_time_zone("Europe/Berlin"))) == 1

@@ -6,7 +6,7 @@ in event time would wait in that node, until its `hold` is full.
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, cast
 
 from streamweave_lab.engine.core.runners.source import Poller, SourceRunner
 from streamweave_lab.graph.walks import sources_before, time_origins
@@ -25,9 +25,9 @@ class Abreast:
         self._poller = poller
         graph, runners = source.core.graph, {each.node.name: each for each in source.core.runners}
         self._meetings = [
-            (runner.node, [runners[origin.name] for origin in time_origins(graph, name)])
+            (cast(SortingNode, runner.node), [runners[origin.name] for origin in time_origins(graph, name)])
             for name, runner in runners.items()
-            if isinstance(runner.node, SortingNode)
+            if runner.facts.sorts_columns
             if any(each.name == source.node.name for each in sources_before(graph, name))
         ]
         """Each sorting node after the source, with the runners that make its watermarks."""

@@ -36,16 +36,14 @@ class FramesRunner(WorkersRunner):
         """The rows of this call and the next."""
         return 2 * self.work_batch_size
 
-    @property
-    def shows_items_to_user(self) -> bool:
-        """The function gets copies."""
-        return False
-
     def cancel(self) -> None:
         """End the thread after its present call, also if it is searching for bad rows."""
         if self.queues:
             self.node._calls.is_stopped = True
         super().cancel()
+
+    def _pool(self) -> tuple[int, bool]:
+        return 1, False
 
     def _new_worker(self, owner: Owner) -> WorkerQueue:
         makes_rows = any(isinstance(channel, RowsChannel) for channel in self.outs["out"])

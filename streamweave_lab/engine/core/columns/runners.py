@@ -12,7 +12,7 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 from functools import partial
 from math import log2
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 
@@ -47,8 +47,8 @@ def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> Non
         _enlarge_outputs(runner)
         if runner.core.batch_size and may_enlarge_fixed:
             runner.take_at_most(LARGEST_OF_COLUMNS)
-        if isinstance(runner.node, SortingNode) and all(type(each) is ColumnsChannel for each in runner.outs["out"]):
-            runner.node._columns_at_once = LARGEST_OF_COLUMNS
+        if runner.facts.sorts_columns and all(type(each) is ColumnsChannel for each in runner.outs["out"]):
+            cast(SortingNode, runner.node)._columns_at_once = LARGEST_OF_COLUMNS
         if isinstance(runner, StampingRunner):
             runner.stamp_with(ColumnWatermarker(runner.source, runner.core, runner.reject))
         if isinstance(runner, SourceRunner):

@@ -9,16 +9,16 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection
+from typing import cast
 
 from streamweave_lab.engine.core.event_time.item_watermarks import needs_each_watermark
 from streamweave_lab.engine.core.event_time.watermarks import gets_times_as_stamped
-from streamweave_lab.graph.facts import HOOKS_WITHOUT_ITEMS, overridden_hooks
+from streamweave_lab.graph.facts import HOOKS_WITHOUT_ITEMS, facts_of, overridden_hooks
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.graph.walks import edges_from_origins
 from streamweave_lab.operators.combining.holding import HoldingNode
-from streamweave_lab.operators.combining.sorting import SortingNode
 
 
 def may_spare_cuts(graph: Graph, needing: Collection[str]) -> bool:
@@ -33,7 +33,7 @@ def may_spare_cuts(graph: Graph, needing: Collection[str]) -> bool:
 
 def sorting_by_row(graph: Graph) -> set[str]:
     """Return the Merges that need not even those cuts, because each row can tell them whether it is late."""
-    sorting = [node for node in graph if isinstance(node, SortingNode)]
+    sorting = [node for node in graph if facts_of(node).sorts_columns]
     # For a later window, a late item must keep its place among the watermarks.
     onward = [edge.source for edge in graph.edges if not isinstance(edge.target.node, Sink)]
     pass_late_on = {port.node.name for port in onward if port.name == "late"}
@@ -44,9 +44,14 @@ def _can_leap(node: Node) -> bool:
     """Return whether a node may take many steps at once."""
     if not overridden_hooks(node) <= HOOKS_WITHOUT_ITEMS:
         return False
-    if isinstance(node, HoldingNode):  # whole batches then wait for one watermark, which a small hold cannot take
-        return node._can_leap and node._hold >= HoldingNode._hold
+    if _is_merge_or_join(node):  # whole batches then wait for one watermark, which a small hold cannot take
+        return cast(HoldingNode, node)._hold >= HoldingNode._hold
     return node.judges_rows
+
+
+def _is_merge_or_join(node: Node) -> bool:
+    facts = facts_of(node)
+    return facts.sorts_columns or facts.matches_keys
 
 
 def _do_branches_meet(graph: Graph) -> bool:
@@ -58,7 +63,7 @@ def _do_branches_meet(graph: Graph) -> bool:
             continue
         sender, receiver = edge.source.node, edge.target.node
         arriving = sources[sender.name] or {sender.name}
-        goes_by_time = isinstance(receiver, HoldingNode) and receiver.window_granularity
+        goes_by_time = _is_merge_or_join(receiver) and receiver.window_granularity
         if arriving & sources[receiver.name] and not goes_by_time:
             return True
         sources[receiver.name] |= arriving

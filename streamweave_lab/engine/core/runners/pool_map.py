@@ -27,8 +27,7 @@ from streamweave_lab.engine.core.runners.pool import BATCHES_PER_WORKER, Owner, 
 from streamweave_lab.engine.core.runners.pool_process import Program
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.moments import Moments
-from streamweave_lab.graph.on_columns import times_of_results
-from streamweave_lab.operators.map import Map
+from streamweave_lab.graph.on_columns import items_at, times_of_results
 from streamweave_lab.threads import soon_on
 
 BATCH_SECONDS = 0.01
@@ -70,8 +69,7 @@ class WorkersRunner(AsyncRunner):
         # This marks the node as needing an event loop. It is the run's copy, so the user's node stays as it is.
         node.awaits = True
         self.map = node
-        self.worker_count = (node.workers or 1) if isinstance(node, Map) else 1
-        self.has_processes = isinstance(node, Map) and node.on == "processes"
+        self.worker_count, self.has_processes = self._pool()
         self.slot_count = self.worker_count  # for the engine: how many calls there are at once; unrelated to `_Slot`
         node.concurrency = BATCHES_PER_WORKER * self.worker_count * LARGEST_WORK_BATCH
         self.queues: list[WorkerQueue] = []
@@ -134,8 +132,8 @@ class WorkersRunner(AsyncRunner):
 
     @property
     def shows_items_to_user(self) -> bool:
-        """Whether the function gets the items themselves. A process gets copies."""
-        return not self.has_processes
+        """Whether the function gets the items themselves. A process gets copies, and so does a table."""
+        return not (self.has_processes or self.facts.table_library)
 
     def wake(self) -> None:
         """Start waiting work again after a pause."""
@@ -182,6 +180,10 @@ class WorkersRunner(AsyncRunner):
             self.core.mark_changed(self.bit)
 
     # --- Private ---
+
+    def _pool(self) -> tuple[int, bool]:
+        """Return how many workers there are, and whether they are processes."""
+        return self.map.workers, self.map.on == "processes"
 
     def _fitting_size(self, items: int, seconds: float) -> int:
         """Return the size of the next batches, after so many items took so long. It at most doubles."""
@@ -268,8 +270,8 @@ class WorkersRunner(AsyncRunner):
             self.leaving((len(batch.items), slot.read_at, slot.came))
             self.send("out", slot.out, times_of_results(slot.out, batch.times, dict(slot.failed)))
             self.taken -= len(slot.out)
-            for index, error in slot.failed:
-                self.reject(batch.items[index], error, None if batch.times is None else batch.times[index])
+            for (index, error), item in zip(slot.failed, items_at(batch.items, dict(slot.failed)), strict=True):
+                self.reject(item, error, None if batch.times is None else batch.times[index])
                 self.taken -= 1
 
     def _stop_in(self, slots: list[Any]) -> None:

@@ -25,8 +25,6 @@ from streamweave_lab.operators.combining.matching.keys import JoinKeys, KeyArgum
 class JoiningNode(HoldingNode):
     """Gives a join its `_join_keys` and its `_flat_rows`, which is None without `flat=True`."""
 
-    _can_leap = True
-
     def _key_argument(self, name: str, given: Any, on: Any) -> KeyArgument:
         """Return the key of one input: its own argument `name`, or `on`. Raises: GraphError unless one is given."""
         if on is None and given is None:

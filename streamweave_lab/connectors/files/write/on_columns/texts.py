@@ -14,8 +14,8 @@ from streamweave_lab.columns.arrays import array_of_labels, from_numpy, is_plain
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.vector import numbers_of
 from streamweave_lab.connector_base.json_values import to_jsonable
+from streamweave_lab.connectors.files.write.formulas import FIRST_CHARACTERS, has_formula
 from streamweave_lab.connectors.files.write.on_columns.joining import as_list, bytes_of, joined, offsets_of, scalar
-from streamweave_lab.connectors.files.write.spooled.formulas import FIRST_CHARACTERS, has_formula
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
 
 _DELIMITERS = ",;\t|"

@@ -26,7 +26,7 @@ from typing import IO, Any
 from streamweave_lab.connector_base.json_values import to_json_line, to_jsonable
 from streamweave_lab.connector_base.output_paths import Mode, check_suffix
 from streamweave_lab.connector_base.row_fields import check_no_others, checked_names, names_in, row_fields
-from streamweave_lab.connectors.files.write.spooled.formulas import escaped, has_formula
+from streamweave_lab.connectors.files.write.formulas import escaped, has_formula
 from streamweave_lab.connectors.files.write.spooled.spools import BLOCK, RowFormat
 from streamweave_lab.connectors.files.write.spooled.table_file import TableFile
 from streamweave_lab.durations import Duration
