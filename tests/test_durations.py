@@ -60,7 +60,7 @@ def test_what_is_no_duration_is_refused_with_its_place_and_the_remedy(duration, 
 
 
 INSTANTS = {"time", "times", "frontier", "now", "when", "instant", "until", "taken_at"}
-OTHER_NUMBERS = {"speed", "share", "shares", "ge", "gt", "le", "lt"}
+OTHER_NUMBERS = {"base", "exponent", "speed", "share", "shares", "ge", "gt", "le", "lt"}
 NO_DURATIONS = {
     "Call.__init__ backoff",  # a factor
     "Call.__init__ rate",  # calls a second
