@@ -14,7 +14,7 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from streamweave_lab.columns.vector import Array, Vector, distinct_of, numbers_of
+from streamweave_lab.columns.vector import Array, Vector, distinct_of, null_mask, numbers_of
 from streamweave_lab.graph.on_columns import AllNeedRows
 
 _NUMBER_TYPES = {"bool": pa.bool_(), "int": pa.int64(), "float": pa.float64()}
@@ -73,7 +73,7 @@ def _bits(truths: Array) -> Any:
 def array_of(name: str, vector: Vector) -> Any:
     """Return a Vector as a plain Arrow array. `name` is for messages. Raises: NeedsRows."""
     values, missing, labels = vector.values, vector.missing, vector.labels
-    if missing is not None and missing.all():  # its kind is arbitrary then
+    if vector.is_all_missing:
         return pa.nulls(len(values))
     if labels is not None:
         if len(labels) > len(values):
@@ -108,4 +108,4 @@ def without_nan(array: Any) -> Any:
     values = numbers_of(array, np.float64)
     if not (is_nan := np.isnan(values)).any():
         return array
-    return from_numpy(values, is_nan | numbers_of(array.is_null().cast(pa.uint8()), bool))
+    return from_numpy(values, is_nan | null_mask(array))

@@ -23,7 +23,7 @@ from streamweave_lab.graph.values.equality import disambiguate_time
 
 
 class TimeForm(NamedTuple):
-    """What rows show of their times, and Arrow's type does not."""
+    """The details of Python's times that their Arrow type lacks."""
 
     zone: tzinfo | None
     pandas_unit: str | None
@@ -47,7 +47,6 @@ class ArrowBlock(Block):
 
     def __init__(self, length: int, arrays: Mapping[str, Any], forms: Mapping[str, TimeForm]) -> None:
         super().__init__(length, arrays.get, names=tuple(arrays), cells=partial(_cells, arrays, forms))
-        self.arrays = arrays
         self.forms = forms
         self.settled = [name for name, form in forms.items() if form.is_settled]
 

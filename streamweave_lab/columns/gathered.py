@@ -48,7 +48,7 @@ class GatheredBlock(Block):
 
     def __init__(self, parts: Sequence[Columns]) -> None:
         super().__init__(
-            sum(map(len, parts)), partial(_column, parts, {}), names=parts[0].names, cells=partial(_cells, parts)
+            sum(map(len, parts)), partial(_column, parts), names=parts[0].names, cells=partial(_cells, parts)
         )
         self.settled = parts[0].block.settled
         self._parts = parts
@@ -66,12 +66,10 @@ def _missing(vector: Vector) -> Array:
     return np.zeros(len(vector.values), bool) if vector.missing is None else vector.missing
 
 
-def _column(parts: Sequence[Columns], made: dict[str, Any], name: str) -> Any:
+def _column(parts: Sequence[Columns], name: str) -> Any:
     """Return a field of all parts as one Arrow array. Raises: NeedsRows if their types differ."""
-    if name not in made:
-        alone = [Columns(DerivedBlock(len(part), {name: Field(part, name)})) for part in parts]
-        made[name] = copy_of(*alone).array(name)
-    return made[name]
+    alone = [Columns(DerivedBlock(len(part), {name: Field(part, name)})) for part in parts]
+    return copy_of(*alone).array(name)
 
 
 def _cells(parts: Sequence[Columns], names: Collection[str], indexes: Sequence[int]) -> Cells:

@@ -37,6 +37,13 @@ class Groups:
         """How many rows each group has."""
         return np.bincount(self.of_row)
 
+    @cached_property
+    def last_rows(self) -> Array:
+        """The index of each group's last row."""
+        last_rows = self.first_rows.copy()
+        np.maximum.at(last_rows, self.of_row, np.arange(len(self.of_row)))
+        return last_rows
+
     @classmethod
     def of_codes(cls, codes: Array, bound: int) -> Groups:
         """Group rows by whole numbers from 0 to below `bound`."""

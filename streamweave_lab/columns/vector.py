@@ -120,7 +120,7 @@ def vector_of(name: str, column: Any, known: KnownLabels | None = None) -> Vecto
     if isinstance(column, pa.ChunkedArray):
         column = column.combine_chunks()
     arrow_type, types = column.type, pa.types
-    missing = _nulls(column) if column.null_count else None
+    missing = null_mask(column) if column.null_count else None
     if types.is_floating(arrow_type) and not types.is_float16(arrow_type):
         return Vector.of_floats(numbers_of(_cast(column, pa.float64()), np.float64), missing)
     if types.is_integer(arrow_type):
@@ -233,8 +233,10 @@ def _cast(column: Any, kind: Any) -> Any:
     return column if column.type == kind else column.cast(kind)
 
 
-def _nulls(column: Any) -> Array:
+def null_mask(column: Any) -> Array:
     """Return which values are null. Unpacking the bits is several times as fast as asking Arrow."""
+    if not column.null_count:
+        return np.zeros(len(column), bool)
     # Buffer 0 has one bit for each valid value. A column with nulls lacks it only if all its values are null.
     if (valid := column.buffers()[0]) is None:
         return np.ones(len(column), bool)

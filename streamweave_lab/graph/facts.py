@@ -151,8 +151,8 @@ class Facts(NamedTuple):
     """Whether it lets only so many items pass in a given time."""
     makes_calls: bool = False
     """Whether the engine calls its function for it, with its batches, rate and attempts. Such a node is a `Call`."""
-    table_library: str | None = None
-    """The library of the tables that its function gets, if it does. Such a node is a `MapBatches`."""
+    takes_tables: bool = False
+    """Whether its function gets tables instead of items. Such a node is a `MapBatches`."""
 
     # --- Where items come from, and where they stay. ---
 

@@ -217,9 +217,10 @@ class Latest(Sink[T], ExpiringNode, Tabular, TakesColumns, Generic[T]):
                 self.reject(item, error)
 
     def _take_columns(self, columns: Any, times: Any) -> None:
-        from streamweave_lab.columns.last_rows import last_of_each_key
+        from streamweave_lab.operators.keyed.on_columns.batch import KeyedBatch  # it imports NumPy
 
-        self.on_batch("in", Batch(last_of_each_key(expression_of(self._key), columns).tolist()))
+        groups = KeyedBatch(columns, times, expression_of(self._key)).groups
+        self.on_batch("in", Batch(columns.at(groups.last_rows).tolist()))
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""

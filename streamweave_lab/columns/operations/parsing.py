@@ -26,6 +26,7 @@ from streamweave_lab.columns.operations.zones import (
 from streamweave_lab.columns.vector import (
     Array,
     Vector,
+    null_mask,
     numbers_of,
     vector_of,
 )
@@ -87,7 +88,7 @@ def quickly_parsed(texts: Any, date_format: str | None) -> Vector | None:
         return None
     if not texts.null_count:
         return times
-    missing = numbers_of(texts.is_null().cast(pa.uint8()), bool)
+    missing = null_mask(texts)
     return times.at((~missing).cumsum() - 1)._replace(missing=missing)
 
 

@@ -27,6 +27,7 @@ from streamweave_lab.columns.operations.distinct import (
 from streamweave_lab.columns.vector import (
     Array,
     Vector,
+    null_mask,
     numbers_of,
     vector_of,
 )
@@ -121,7 +122,7 @@ def element(lists: Any, index: int, null_on_oob: bool) -> Any:
     offsets = numbers_of(lists.offsets, np.int32).astype(np.int64)
     starts, ends = offsets[:-1], offsets[1:]
     places = (ends if index < 0 else starts) + index
-    missing = (places < starts) | (places >= ends) | numbers_of(lists.is_null().cast(pa.uint8()), bool)
+    missing = (places < starts) | (places >= ends) | null_mask(lists)
     if not null_on_oob and np.count_nonzero(missing) > lists.null_count:
         raise ValueError
     return lists.values.take(from_numpy(places, missing))

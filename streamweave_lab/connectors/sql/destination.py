@@ -114,7 +114,7 @@ class TableDestination(ABC, Generic[D]):
                 f"the field {show(new[0], 80)} has no column, because the first item lacked it; name all columns "
                 f"with columns=, and if the table exists without it, add it with ALTER TABLE"
             )
-        # An object has all the fields of its class, and a mapping without any column is no row of this table.
+        # Only a mapping can have optional fields, and it must have at least one of the columns.
         if not isinstance(item, Mapping) or columns.keys().isdisjoint(fields):
             return fields
         return fields | {name: None for name in columns if name not in fields and self._may_lack(item, name)}

@@ -94,7 +94,7 @@ def runner_class(core: Turns, node: Node) -> type[NodeRunner]:
         from streamweave_lab.engine.core.runners.pool_map import WorkersRunner  # processes are rare, and slow to import
 
         return WorkersRunner
-    if core.clock is SYSTEM_CLOCK and facts_of(node).table_library:
+    if core.clock is SYSTEM_CLOCK and facts_of(node).takes_tables:
         from streamweave_lab.engine.core.columns.frames import FramesRunner  # as slow to import
 
         return FramesRunner

@@ -332,7 +332,7 @@ class Expression:
         return above(self, lower_bound) & below(self, upper_bound)
 
     def clip(self, lower_bound: Any = None, upper_bound: Any = None) -> Expression:
-        """Return the nearest bound for a number or time outside the bounds. A missing bound is no limit.
+        """Limit a number or time to these bounds. A missing bound is ignored.
 
         A text is the name of a field. Numbers get one type, as in `sw.when`.
         """

@@ -80,7 +80,7 @@ def _zone_as_name(argument: Any) -> Any:
 
 
 class TextMethods(_Namespace):
-    """What `sw.col("shop").str` has. A missing text gives a missing value, and an item with a number is refused.
+    """The methods of `sw.col("shop").str`. A missing text gives a missing value, and an item with a number is refused.
 
     A pattern is a regular expression of Python's `re`. Arguments may be expressions, such as a `sw.setting`. An
     argument that cannot work raises GraphError at once.
@@ -111,11 +111,11 @@ class TextMethods(_Namespace):
         return self._call("strip_chars_end", characters)
 
     def starts_with(self, prefix: str | Expression) -> Expression:
-        """Return whether the text begins with `prefix`, which is no pattern."""
+        """Return whether the text begins with the literal `prefix`."""
         return self._call("starts_with", prefix)
 
     def ends_with(self, suffix: str | Expression) -> Expression:
-        """Return whether the text ends with `suffix`, which is no pattern."""
+        """Return whether the text ends with the literal `suffix`."""
         return self._call("ends_with", suffix)
 
     def contains(self, pattern: str | Expression, *, literal: bool = False) -> Expression:
@@ -172,7 +172,7 @@ class TextMethods(_Namespace):
 
 
 class ListMethods(_Namespace):
-    """What `sw.col("page").str.split("/").list` has. They also work on fields that hold lists."""
+    """The methods of `sw.col("page").str.split("/").list`. They also work on fields that hold lists."""
 
     def get(self, index: int | Expression, *, null_on_oob: bool = False) -> Expression:
         """Return an element; -1 is the last. A list that is too short is refused, or missing with `null_on_oob`."""
@@ -192,7 +192,7 @@ class ListMethods(_Namespace):
 
 
 class TimeMethods(_Namespace):
-    """What `sw.col("at").dt` has, for dates, datetimes and ISO text. A date counts as its midnight.
+    """The methods of `sw.col("at").dt`, for dates, datetimes and ISO text. A date counts as its midnight.
 
     They go by the clock of the value's own zone; the `zone=` of a source plays no part. For the local hour of a time in
     UTC, write `.dt.convert_time_zone("Europe/Berlin").dt.hour()`.

@@ -42,7 +42,7 @@ class Unfinished:
 
     def _advice(self) -> str:
         """Return what it lacks."""
-        raise NotImplementedError
+        raise NotImplementedError  # each subclass defines it
 
     def _refuse(self, *_operands: object) -> NoReturn:
         raise GraphError(self._advice())
@@ -60,7 +60,7 @@ class Aggregate:
 
     def _as_written(self) -> str:
         """Return it as a program writes it."""
-        raise NotImplementedError
+        raise NotImplementedError  # each subclass defines it
 
     def _refuse(self, *_operands: object) -> NoReturn:
         raise GraphError(_advice(self._as_written()))

@@ -7,7 +7,7 @@ expression for a list of names has the symbol "tuple".
 The function that is made here carries up to three attributes for the engine:
 
 - `named_time`: the expression and the zone, if `time=` names fields. With them, times can be computed from columns.
-  A SetTime with `date_format=` calls it `formatted_time`, because the values of its fields are no times yet.
+  A SetTime with `date_format=` calls it `formatted_time`, because its fields must be parsed first.
 - `changing_zone`: the zone, if its offset changes, as for summer time.
 - `event_times_at_once`: a faster version for a whole list of items.
 """

@@ -1,7 +1,7 @@
 """Check a `date_format=`. strptime takes many formats from which it gets wrong times without an error.
 
 It ignores %p beside %H, reads the month in "%Y-%M-%d" as minutes, and takes January for a month that is not given.
-Every node that has a `date_format=` calls `check_date_format` when it is made. Errors about a text that is no known
+Every node that has a `date_format=` calls `check_date_format` when it is made. Errors about an unrecognised
 date call `format_advice`, which finds the formats that read it.
 """
 

@@ -1,1 +1,1 @@
-"""What each operation of a `sw.col` expression takes, gives and does. Read `table.py` first."""
+"""The operations of `sw.col` expressions, with their types and their work. Read `table.py` first."""

@@ -40,15 +40,15 @@ class SortingNode(HoldingNode, TakesColumns):
 
     def _hold_columns(self, waiting: WaitingColumns, columns: Any, times: Any) -> None:
         """Add rows that are on time to `waiting`. Raises: NeedsRows."""
-        raise NotImplementedError
+        raise NotImplementedError  # each subclass defines it
 
     def _hold_as_rows(self, run: Run) -> None:
         """Put rows that have waited as columns among the other rows."""
-        raise NotImplementedError
+        raise NotImplementedError  # each subclass defines it
 
     def _has_row_before(self, time: float) -> bool:
         """Return whether an item before this event time waits as a row."""
-        raise NotImplementedError
+        raise NotImplementedError  # each subclass defines it
 
     def _rows_on_time(self, batch: Batch) -> tuple[list[Any], list[float]]:
         """Return what `_sort_out_late` does, by the watermarks that the times may carry."""

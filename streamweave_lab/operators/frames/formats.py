@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from contextlib import suppress
 from datetime import datetime
 from importlib import import_module
@@ -15,6 +14,7 @@ import pyarrow.compute as pc
 
 from streamweave_lab.columns.arrays import is_plain, plain_array
 from streamweave_lab.operators.calls.attempts import WrongResultsError
+from streamweave_lab.operators.replay.tables import is_instance_in
 from streamweave_lab.showing import how_many, show
 
 _FEWEST_TO_TELL = 16
@@ -70,11 +70,11 @@ def _series(pandas: Any, column: Any) -> Any:
 
 def arrays_in(answer: Any, rows: int, node: str) -> dict[str, Any]:
     """Return the columns of the function's answer. Raises: WrongResultsError unless it is a table of so many rows."""
-    if _is(answer, "polars", "LazyFrame"):
+    if is_instance_in(answer, "polars", "LazyFrame"):
         answer = answer.collect()
-    if _is(answer, "polars", "DataFrame"):
+    if is_instance_in(answer, "polars", "DataFrame"):
         answer = answer.to_arrow()
-    is_pandas = _is(answer, "pandas", "DataFrame")
+    is_pandas = is_instance_in(answer, "pandas", "DataFrame")
     if not (is_pandas or isinstance(answer, pa.Table | pa.RecordBatch)):
         returned = "None" if answer is None else f"a {type(answer).__name__}"
         raise WrongResultsError(
@@ -127,7 +127,3 @@ def _array_of_series(series: Any) -> Any:
     if getattr(values, "extension_name", None) in ("pandas.period", "pandas.interval"):  # Arrow has only their numbers
         return pa.array(series.astype(str).where(series.notna()), from_pandas=True)
     return array
-
-
-def _is(value: Any, module: str, name: str) -> bool:
-    return isinstance(value, getattr(sys.modules.get(module), name, ()))

@@ -48,8 +48,7 @@ class MapBatches(Step[Any, dict[str, Any]], FunctionNode, TakesColumns):
 
     If `f` raises, it is called again with each half of the rows, until the bad rows are found. These leave by `error`,
     and all others pass. So `f` may get a row several times, and many bad rows take long.
-    If it returns no table, or another number of rows, all
-    rows of that call leave by `error`.
+    If it returns no table, or another number of rows, all rows of that call leave by `error`.
 
     Raises: GraphError if an argument is out of range; MissingExtraError without the extra `tables`.
     """
@@ -91,7 +90,7 @@ class MapBatches(Step[Any, dict[str, Any]], FunctionNode, TakesColumns):
             multiplies=False,
             depends_on_order=False,
             lineage="item",
-            table_library="pyarrow" if self.format == "arrow" else self.format,
+            takes_tables=True,
         )
 
     @property

@@ -262,7 +262,7 @@ def table_in(owner: object, items: Any, time: object) -> ReplayedTable | None:
 
     Raises: GraphError if two of its columns have one name, or if it is only the plan or the path of a table.
     """
-    if _is_instance(items, "polars", "LazyFrame"):
+    if is_instance_in(items, "polars", "LazyFrame"):
         raise GraphError(f"{owner} needs a DataFrame, not a LazyFrame; add .collect()")
     if isinstance(items, str | PathLike) and isinstance(time, str):
         raise GraphError(f"{owner} replays items, and reads no file; {_FOR_FILES}")
@@ -271,10 +271,10 @@ def table_in(owner: object, items: Any, time: object) -> ReplayedTable | None:
         warnings.warn(f"{owner} replays the characters of {shown}; {_FOR_FILES}", stacklevel=3)
     if isinstance(time, str):
         items = _with_index_as_time(items, time)
-    if _is_instance(items, "polars", "DataFrame"):
+    if is_instance_in(items, "polars", "DataFrame"):
         return _PolarsTable(items)
-    is_arrow = _is_instance(items, "pyarrow", "Table") or _is_instance(items, "pyarrow", "RecordBatch")
-    if not is_arrow and not _is_instance(items, "pandas", "DataFrame"):
+    is_arrow = is_instance_in(items, "pyarrow", "Table") or is_instance_in(items, "pyarrow", "RecordBatch")
+    if not is_arrow and not is_instance_in(items, "pandas", "DataFrame"):
         return None
     seen: set[Any] = set()
     names = items.schema.names if is_arrow else items.columns
@@ -288,15 +288,15 @@ def table_in(owner: object, items: Any, time: object) -> ReplayedTable | None:
 
 def _with_index_as_time(items: Any, time: str) -> Any:
     """Return `items`, changed so that `time` names a column, if it means the index of a pandas Series or DataFrame."""
-    if _is_instance(items, "pandas", "Series") and time in ("index", *items.index.names):
+    if is_instance_in(items, "pandas", "Series") and time in ("index", *items.index.names):
         items = items.to_frame("value" if items.name is None else items.name)
-    if not _is_instance(items, "pandas", "DataFrame") or time != "index":
+    if not is_instance_in(items, "pandas", "DataFrame") or time != "index":
         return items
     if "index" not in items.columns and items.index.names == [None]:
         return items.rename_axis("index")
     return items
 
 
-def _is_instance(items: Any, module: str, name: str) -> bool:
+def is_instance_in(items: Any, module: str, name: str) -> bool:
     """Return whether `items` is an instance of `module.name`, without importing that module."""
     return isinstance(items, getattr(sys.modules.get(module), name, ()))

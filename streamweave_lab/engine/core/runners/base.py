@@ -510,7 +510,7 @@ class RunnerBase:
     @property
     def shows_items_to_user(self) -> bool:
         """Whether the user's code gets the items of the node's inputs, and so could change them."""
-        if self.facts.table_library:
+        if self.facts.takes_tables:
             return has_own_code(self.node)
         return bool(self.ins) and (has_own_code(self.node) or any(map(callable, self.facts.functions)))
 

@@ -219,7 +219,7 @@ class CallWatch:
         is_first = self.hang is None
         has_no_timeout = self._timeout_of(call) is None
         remedy = "give it timeout=" if has_no_timeout else "its function must end when it is cancelled"
-        if self._runner.facts.table_library:
+        if self._runner.facts.takes_tables:
             remedy = "give it a smaller batch=, or use sw.Call, which has timeout="
         sentence = f"{name} hangs: a call has not returned for more than {duration(patience)}; {remedy}"
         others = f" or one of the {len(items) - 1:,} after it" if len(items) > 1 else ""

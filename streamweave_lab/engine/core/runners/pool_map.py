@@ -133,7 +133,7 @@ class WorkersRunner(AsyncRunner):
     @property
     def shows_items_to_user(self) -> bool:
         """Whether the function gets the items themselves. A process gets copies, and so does a table."""
-        return not (self.has_processes or self.facts.table_library)
+        return not (self.has_processes or self.facts.takes_tables)
 
     def wake(self) -> None:
         """Start waiting work again after a pause."""

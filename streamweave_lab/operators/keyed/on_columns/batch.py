@@ -28,6 +28,4 @@ class KeyedBatch:
 
     def keys_by_last_row(self) -> list[Any]:
         """Return the keys in the order in which they were last used."""
-        last_rows = np.zeros(len(self.keys), int)
-        np.maximum.at(last_rows, self.groups.of_row, np.arange(len(self.columns)))
-        return [self.keys[group] for group in last_rows.argsort().tolist()]
+        return [self.keys[group] for group in self.groups.last_rows.argsort().tolist()]

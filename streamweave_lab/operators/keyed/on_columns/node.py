@@ -29,7 +29,7 @@ class KeyedOnColumns(ExpiringNode, TakesColumns):
 
     def _take_keyed(self, batch: KeyedBatch) -> None:
         """Do what `on_batch` does, except for `expire_after`. Raises: NeedsRows, before anything has changed."""
-        raise NotImplementedError
+        raise NotImplementedError  # each subclass defines it
 
     def _take_columns(self, columns: Any, times: Any) -> None:
         if self._takes_keyed and len(columns) >= 2 * few_rows.FEWEST_ROWS:  # later nodes pay a fixed cost too

@@ -126,7 +126,7 @@ class LinesJournal(Undoable):
         self._needs_last_sync = True
 
     def next_chore(self) -> Callable[[], None] | None:
-        """Return the last `sync` once, for the sink's thread. It may have to wait for the whole file."""
+        """Return `sync` once after `finish`. The sink's thread runs it, because a large file takes long."""
         is_needed, self._needs_last_sync = self._needs_last_sync, False
         return self.sync if is_needed else None
 

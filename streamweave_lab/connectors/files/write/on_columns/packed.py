@@ -17,7 +17,7 @@ from msgspec import msgpack
 
 from streamweave_lab.columns.arrays import from_numpy, is_plain
 from streamweave_lab.columns.batch import BLOCK_ROWS
-from streamweave_lab.columns.vector import Array, numbers_of
+from streamweave_lab.columns.vector import Array, null_mask, numbers_of
 from streamweave_lab.connectors.files.write.on_columns.joining import as_list, bytes_of, cut_out, joined, offsets_of
 from streamweave_lab.connectors.files.write.spooled.joined_rows import JoinedRows
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
@@ -149,7 +149,7 @@ def _cells_of(array: Any) -> _Cells:
         cells = _shortest(numbers_of(array, str(kind)), _INTEGERS)
     if not array.null_count:
         return cells
-    is_valid = numbers_of(array.is_valid().cast(pa.uint8()), bool)
+    is_valid = ~null_mask(array)
     numbers = np.where(is_valid, cells.numbers, 0).astype(np.int64, copy=False)
     return _Cells(np.where(is_valid, cells.tags, _NIL), cells.widths * is_valid, numbers, cells.texts)
 

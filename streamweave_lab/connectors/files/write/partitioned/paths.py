@@ -33,7 +33,10 @@ from streamweave_lab.graph.items.plain_values import to_cell_value
 _PLACEHOLDER = re.compile(r"\{([^{}/\\]*)\}")
 _FIELD_NAME = re.compile(r"\w[\w .()+-]*")
 _UNSAFE = re.compile(r"(?i)[^\w.-]|^[._]|\.$|^(?=(?:null|con|prn|aux|nul|com\d|lpt\d)(?:\.|$)).")
-"""What is escaped. Readers skip names that begin with . or _, some take NULL for missing, and Windows has devices."""
+"""Matches the characters to escape.
+
+Readers skip names that begin with . or _, and some read NULL as missing. Windows reserves names such as CON.
+"""
 _EMPTY = "__EMPTY__"
 """Stands for the empty text, except after "name=" in a folder's name."""
 _LONGEST_NAME = 220
@@ -70,7 +73,7 @@ class Partitioning:
 
     @property
     def identity(self) -> list[str]:
-        """What must stay the same for a resume."""
+        """The template and the fields, which a resume must not change."""
         return [self.template, *self.names]
 
     def key_of(self, *values: object) -> str:

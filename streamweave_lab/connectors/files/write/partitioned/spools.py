@@ -125,7 +125,7 @@ class PartitionSpools(Spools):
 
     @cached_property
     def _used_names(self) -> set[str]:
-        """Whoever has moved a file away would overwrite it there with a second one of its name."""
+        """The names of earlier files. A repeated name could overwrite a file in the archive of a reader."""
         return {str(note.file) for note in notes_of(self._sink)}
 
     def _folders_of(self, file: Path) -> list[Path]:

@@ -42,7 +42,7 @@ class _Piece(NamedTuple):
 
 
 class SpoolWriter:
-    """What the destinations with and without partitions share."""
+    """The base class of the destinations with and without partitions."""
 
     can_refuse = False  # `write` rejects no row, so the sink need not keep the items
 

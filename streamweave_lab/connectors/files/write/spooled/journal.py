@@ -31,7 +31,7 @@ from streamweave_lab.state.file_errors import explain_errors
 
 
 class LockedSpools(Undoable):
-    """What the journals with and without partitions share: the checks, the lock and the saved schema."""
+    """The base class of both journals. It checks the files, holds the lock and saves the schema."""
 
     def __init__(self, sink: FileSink, spools: Spools) -> None:
         self._sink = sink
