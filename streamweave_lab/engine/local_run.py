@@ -160,7 +160,7 @@ class LocalRun(BaseRun):
 
     @on_own_loop
     async def started(self) -> None:
-        """Wait until the run has begun, which takes time if it replaces another.
+        """Wait until the run has begun, which takes time if its store is slow or it replaces another run.
 
         `configure`, `pause`, `checkpoint` and the like wait for the end of that other run by themselves.
 

@@ -114,6 +114,7 @@ async def test_a_start_waits_for_its_store(place: Place, resume: bool) -> None:
         run = graph(5).start(store=place.store, resume=resume)
         if not (resume and isinstance(place.store, sw.SqliteStore)):  # readers of SQLite do not wait for a writer
             await shows_why(run)
+            assert run["all"].items == []
     await run.done()
     assert run["all"].items == [0, 1, 2, 3, 4]
     assert place.store.latest("waits").positions == {"n": 5}
@@ -212,8 +213,9 @@ def test_nobody_who_must_not_wait_waits_for_a_silent_server(
     assert store.graphs() == ()
 
 
-def test_nobody_who_must_not_wait_waits_for_another_thread(tmp_path: Path) -> None:
-    store, inside, may_end = sw.SqliteStore(tmp_path / "state.db"), Event(), Event()
+@contextmanager
+def used_by_a_thread(store: Any) -> Iterator[None]:
+    inside, may_end = Event(), Event()
 
     def write() -> None:
         with store.transaction():
@@ -224,12 +226,55 @@ def test_nobody_who_must_not_wait_waits_for_another_thread(tmp_path: Path) -> No
     thread.start()
     inside.wait()
     try:
-        with without_waiting(), pytest.raises(StateError) as raised:
-            store.latest("waits")
+        yield
     finally:
         may_end.set()
         thread.join()
+
+
+def test_nobody_who_must_not_wait_waits_for_another_thread(tmp_path: Path) -> None:
+    store = sw.SqliteStore(tmp_path / "state.db")
+    with used_by_a_thread(store), without_waiting(), pytest.raises(StateError) as raised:
+        store.latest("waits")
     assert is_locked_or_away(raised.value)
+
+
+@on_a_loop
+async def test_results_are_empty_while_a_start_waits_for_its_store_and_whole_afterwards(tmp_path: Path) -> None:
+    def draw(end: int) -> sw.Graph:
+        find = sw.Lookup("find", [{"n": 0, "name": "zero"}], on="n")
+        sinks = sw.Collect("all"), sw.Count("count"), sw.Latest("last", "n")
+        path = sw.Replay("n", [{"n": n} for n in range(end)]) >> find >> sw.TopK("top", 2, by="n") >> sw.Count("tops")
+        return sw.Graph("waits", path, *(find >> sink for sink in sinks))
+
+    def sizes(run: Any) -> list[int]:
+        tables = run["all"].items, run["last"].items, run["top"].to_pandas()
+        return [*map(len, tables), run["count"].count, run["find"].unmatched]
+
+    store = sw.SqliteStore(tmp_path / "state.db")
+    draw(3).run_to_end(store=store, at_end="suspend")
+    with used_by_a_thread(store):
+        run = draw(5).start(store=store, resume=True)
+        assert (run.status().state, sizes(run)) == ("starting", [0, 0, 0, 0, 0])
+    await run.done()
+    assert sizes(run) == [5, 5, 2, 5, 4]
+
+
+@pytest.mark.parametrize("replaces", [False, True])
+@on_a_loop
+async def test_a_list_that_was_taken_during_the_wait_gets_the_items(
+    tmp_path: Path, replaces: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(commits, "SAY_AFTER", 0.01)
+    store = sw.SqliteStore(tmp_path / "state.db")
+    if replaces:
+        graph(1000, every=60).start()
+    with used_by_a_thread(store):
+        run = graph().start(store=store)
+        items = run["all"].items
+        await shows_why(run)
+    await run.done()
+    assert items == [0, 1, 2]
 
 
 @on_a_loop

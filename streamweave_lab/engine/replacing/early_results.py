@@ -1,4 +1,4 @@
-"""Let `run["name"]` show results while a new run still waits for the end of the run that it replaces.
+"""Let `run["name"]` show results while a new run still waits for its store, or for the run that it replaces.
 
 A sink such as Collect creates its list of results in its hook `opened`, and gets saved ones in its hook `restore`. A
 cell may ask for them right after `start()`, so these hooks are called early. But the earlier run may still be writing,
@@ -52,7 +52,7 @@ class EarlyResults:
         """The nodes that show a checkpoint, with the earlier values of the attributes that this has changed."""
         for runner in self._runners:
             node = runner.node
-            if isinstance(node, Sink):
+            if isinstance(node, Sink) and not runner.open:  # a run may wait for an earlier one, and then for its store
                 with suppress(Exception):
                     _nearest_harmless_hook(node, "opened")(node)  # perhaps only that of a base class
                     if _is_harmless(node, "opened"):

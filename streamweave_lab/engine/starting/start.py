@@ -46,6 +46,7 @@ from streamweave_lab.engine.loop_monitor import monitor_of
 from streamweave_lab.engine.queue import QueueRunner, join_queues
 from streamweave_lab.engine.readings.build_status import build_status
 from streamweave_lab.engine.readings.read_losses import warn_if_unwatched
+from streamweave_lab.engine.replacing.early_results import EarlyResults
 from streamweave_lab.engine.replacing.replace_run import Replacing
 from streamweave_lab.engine.resuming.describe_changes import warn_under_the_cell
 from streamweave_lab.engine.resuming.resume import CheckpointOptions
@@ -334,12 +335,12 @@ def begin_on(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: FindResume
     if error is not None and is_locked_or_away(error) and run.checkpointer is not None:
         run.execution.waits_to_begin = run.checkpointer.commits.shown(error)  # the reason, for the Status
         # `replacing` holds any task that begins the run later, even if nothing is replaced.
-        run.replacing = loop.create_task(_begin_when_store_answers(run, resumed))
+        run.replacing = loop.create_task(_begin_when_store_answers(run, resumed, EarlyResults(run.core.runners)))
     else:
         run.execution.begin(outcome.result)  # any other error fails the run there
 
 
-async def _begin_when_store_answers(run: LocalRun, resumed: FindResume) -> None:
+async def _begin_when_store_answers(run: LocalRun, resumed: FindResume, results: EarlyResults) -> None:
     """Try to read the store in a thread, for as long as it is locked or unreachable, and then begin the run."""
     assert run.checkpointer is not None  # noqa: S101 - it has a store
     outcome: Future[Resume | None] = Future()
@@ -353,5 +354,6 @@ async def _begin_when_store_answers(run: LocalRun, resumed: FindResume) -> None:
     if run.lifecycle.over:
         run.checkpointer.leave()  # the thread may have got the lease after the end
         return
+    results.prepare_for_begin()
     with suppress(Exception):  # the run reports its failure itself, and nobody awaits this task
         run.execution.begin(outcome.result)

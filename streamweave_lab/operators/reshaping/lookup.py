@@ -104,9 +104,9 @@ class Lookup(RowStep, Divisible):
     @property
     def unmatched(self) -> int:
         """How many items found no row, also before a resume. Raises: NotRunningError outside a run."""
-        if self._unmatched is None:
+        if self._unmatched is None and self._outbox is None:  # a run may not have opened it yet
             raise NotRunningError(self.name, "unmatched")
-        return self._unmatched
+        return self._unmatched or 0
 
     def opened(self) -> None:
         """Start counting at 0."""

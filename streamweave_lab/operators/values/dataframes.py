@@ -130,13 +130,13 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
         key_column = list(latest) if keys and _needs_key(node._key) else None
         return columns_of_items(each_shown(list(latest.values())), key_column)
     if facts.keeps == "best":
-        if (best := facts.contents()) is None:
+        if (best := facts.contents()) is None and node._outbox is None:  # a run may not have opened it yet
             raise NotRunningError(node.name, asked)
         has_key = keys and _needs_key(node._key)
         # `best` has (scores, items) for each key.
         rankings = [
             Ranking(key if has_key else None, each_shown(worst_first[::-1]))
-            for key, (_, worst_first) in best.copy().items()
+            for key, (_, worst_first) in (best or {}).copy().items()
         ]
         return columns_of_items(rankings)
     if shows_state_views(node):
