@@ -51,6 +51,11 @@ class OnColumns:
     _rows_instead = 0
     """How many items it has given or got as rows, although it is on columns."""
 
+    def _note_own_rows(self, count: int, reason: NeedsRows) -> None:
+        """Record that the node itself makes rows of `count` items, without raising `reason` to the engine."""
+        self._columns_problem = str(reason)
+        self._rows_instead += count
+
 
 class GivesColumns(OnColumns):
     """A source whose `poll` may return a `Columns` instead of a list, if `_columns_wanted` is set."""

@@ -156,6 +156,25 @@ def test_explain_says_where_many_rows_begin_and_what_to_write_instead() -> None:
     assert "'n' has the type decimal" in sentence
 
 
+@pytest.mark.parametrize(
+    "step",
+    [
+        sw.Reduce("keyed", {"total": sw.sum("price")}, key="shop"),
+        sw.Deduplicate("keyed", "price", float("inf")),
+        sw.TopK("keyed", 3, by="price"),
+        sw.Window("keyed", {"total": sw.sum("price")}, sw.Sliding("10min", every="5min"), key="shop"),
+    ],
+    ids=repr,
+)
+def test_explain_names_a_node_with_keys_that_makes_rows_of_its_columns(step: Any) -> None:
+    sales = pa.table({"at": np.arange(60_000) / 50, "shop": np.zeros(60_000, int), "price": np.ones(60_000, int)})
+    assert not advice_for(sw.Replay("rows", sales, time="at"), step)
+    decimals = sales.cast(pa.schema({"at": pa.float64(), "shop": pa.int64(), "price": pa.decimal128(20)}))
+    (sentence,) = advice_for(sw.Replay("rows", decimals, time="at"), step)
+    assert "many batches become rows at keyed" in sentence
+    assert "'price' has the type decimal" in sentence
+
+
 def test_explain_is_silent_about_columns_few_rows_slow_rows_and_lists() -> None:
     many = pa.table({"n": range(60_000)})
     assert not advice_for(sw.Replay("rows", many), sw.Filter("some", sw.col("n") > 5))

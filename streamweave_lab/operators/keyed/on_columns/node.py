@@ -36,7 +36,7 @@ class KeyedOnColumns(ExpiringNode, TakesColumns):
             try:
                 return self._take_by_key(columns, times)
             except NeedsRows as reason:  # it lies in a type or in the state, so smaller parts would seldom help
-                self._columns_problem = str(reason)
+                self._note_own_rows(len(columns), reason)
         if self._needed_rows is None:
             self._needed_rows = few_rows.NeededRows(self._narrow_fields())
         return self._needed_rows.give(self, columns, times)

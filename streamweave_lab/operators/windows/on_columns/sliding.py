@@ -61,8 +61,7 @@ def take_part(state: S, take: Callable[[S, Columns, Times], None], columns: Colu
         try:
             return take(state, columns, times)
         except NeedsRows as reason:
-            # The run's Status shows this reason.
-            state.node._columns_problem = str(reason)  # type: ignore[attr-defined]  # the node is a Window
+            state.node._note_own_rows(len(columns), reason)  # type: ignore[attr-defined]  # the node is a Window
     return state.take_rows(state.needed_rows.of(columns), times.tolist())
 
 
