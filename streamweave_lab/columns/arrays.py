@@ -109,3 +109,14 @@ def without_nan(array: Any) -> Any:
     if not (is_nan := np.isnan(values)).any():
         return array
     return from_numpy(values, is_nan | null_mask(array))
+
+
+def offsets_of(texts: Any) -> Array:
+    """Return where each text of a plain array begins in its buffer, and where the last one ends."""
+    return np.frombuffer(texts.buffers()[1], np.int32, len(texts) + 1, 4 * texts.offset)
+
+
+def bytes_of(texts: Any) -> Array:
+    """Return the UTF-8 of all texts of a plain array, one after the other, without copying it."""
+    offsets = offsets_of(texts)
+    return np.frombuffer(texts.buffers()[2] or b"", np.uint8)[offsets[0] : offsets[-1]]

@@ -14,12 +14,13 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from streamweave_lab.columns.arrays import bytes_of
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.operations.dates import days_of
 from streamweave_lab.columns.operations.distinct import (
     method,
 )
-from streamweave_lab.columns.operations.texts import arrow_of, by_python, bytes_of
+from streamweave_lab.columns.operations.texts import arrow_of, by_python
 from streamweave_lab.columns.operations.zones import (
     in_zone,
 )

@@ -17,7 +17,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from streamweave_lab.columns.arrays import array_of, from_numpy
+from streamweave_lab.columns.arrays import array_of, bytes_of, from_numpy
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import values_of, work_of
 from streamweave_lab.columns.operations.distinct import (
@@ -25,7 +25,6 @@ from streamweave_lab.columns.operations.distinct import (
     method_of_vectors,
 )
 from streamweave_lab.columns.vector import (
-    Array,
     Vector,
     null_mask,
     numbers_of,
@@ -89,13 +88,6 @@ def arrow_of(expression: Expression, columns: Columns) -> Any:
 
 def _if_ascii(function: Callable[[Any], Any]) -> _ByArrow:
     return _ByArrow(lambda texts: function(texts) if bytes_of(texts).max(initial=0) < 128 else None)
-
-
-def bytes_of(texts: Any) -> Array:
-    """Return the UTF-8 of all texts, one after the other."""
-    _, offsets, data = texts.buffers()
-    start, end = np.frombuffer(offsets, np.int32, len(texts) + 1, 4 * texts.offset)[[0, -1]]
-    return np.frombuffer(data or b"", np.uint8)[start:end]
 
 
 def _stripping(function: Callable[[Any, str], Any]) -> _ByArrow:

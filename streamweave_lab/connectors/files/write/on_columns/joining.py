@@ -30,17 +30,6 @@ def joined(pieces: Iterable[Any], between: str = "", missing: str | None = None)
     return pc.binary_join_element_wise(*arguments, null_handling=handling, null_replacement=missing or "")
 
 
-def offsets_of(texts: Any) -> Array:
-    """Return where each text begins in its buffer, and where the last one ends."""
-    return np.frombuffer(texts.buffers()[1], np.int32, len(texts) + 1, 4 * texts.offset)
-
-
-def bytes_of(texts: Any) -> bytes:
-    """Return all texts of an array without anything between them."""
-    offsets = offsets_of(texts)
-    return bytes(memoryview(texts.buffers()[2] or b"")[offsets[0] : offsets[-1]])
-
-
 def cut_out(data: Any, starts: Array, ends: Array, missing: Array | None = None) -> Any:
     """Return ascending ranges of a buffer as an array of texts. Nothing checks that they are UTF-8."""
     offsets = np.empty(2 * len(starts), np.int32)

@@ -15,10 +15,10 @@ import numpy as np
 import pyarrow as pa
 from msgspec import msgpack
 
-from streamweave_lab.columns.arrays import from_numpy, is_plain
+from streamweave_lab.columns.arrays import bytes_of, from_numpy, is_plain, offsets_of
 from streamweave_lab.columns.batch import BLOCK_ROWS
 from streamweave_lab.columns.vector import Array, null_mask, numbers_of
-from streamweave_lab.connectors.files.write.on_columns.joining import as_list, bytes_of, cut_out, joined, offsets_of
+from streamweave_lab.connectors.files.write.on_columns.joining import as_list, cut_out, joined
 from streamweave_lab.connectors.files.write.spooled.joined_rows import JoinedRows
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
 
@@ -160,7 +160,7 @@ def _text_cells(array: Any) -> _Cells:
     longest = int(np.max(cells.numbers))
     if not 0 < longest <= _LONGEST_PADDED:
         return cells
-    padded = _at_each_byte(bytes_of(array) + bytes(longest), f"V{longest}")
+    padded = _at_each_byte(bytes_of(array).tobytes() + bytes(longest), f"V{longest}")
     starts = offsets[:-1] - offsets[0] if np.ndim(cells.numbers) else slice(0, -1, longest)
     return cells._replace(texts=padded[starts])
 

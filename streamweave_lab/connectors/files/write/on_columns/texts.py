@@ -10,12 +10,12 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from streamweave_lab.columns.arrays import array_of_labels, from_numpy, is_plain
+from streamweave_lab.columns.arrays import array_of_labels, bytes_of, from_numpy, is_plain, offsets_of
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.vector import numbers_of
 from streamweave_lab.connector_base.json_values import to_jsonable
 from streamweave_lab.connectors.files.write.formulas import FIRST_CHARACTERS, has_formula
-from streamweave_lab.connectors.files.write.on_columns.joining import as_list, bytes_of, joined, offsets_of, scalar
+from streamweave_lab.connectors.files.write.on_columns.joining import as_list, joined, scalar
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
 
 _DELIMITERS = ",;\t|"
@@ -82,7 +82,7 @@ def _json_values(columns: Columns, name: str, array: Any) -> Any:
         return times if (numbers_of(array, np.int64) % 10**6).all() else pc.replace_substring(times, ".000000", "")
     if not pa.types.is_string(array.type):
         return array.cast(pa.string())
-    data = bytes_of(array)
+    data = bytes_of(array).tobytes()
     if b'"' in data or b"\\" in data or np.frombuffer(data, np.uint8).min(initial=255) < ord(" "):
         needs_escapes = pc.match_substring_regex(array, r'[\x00-\x1f"\\]')
         return _respelt(array, array, needs_escapes, lambda text: _json_text(text)[1:-1])
@@ -91,7 +91,7 @@ def _json_values(columns: Columns, name: str, array: Any) -> Any:
 
 def _quoted_for_csv(texts: Any, delimiter: str) -> Any:
     special = f'{delimiter}"\r\n'
-    if not any(map(bytes_of(texts).__contains__, special.encode())):
+    if not any(map(bytes_of(texts).tobytes().__contains__, special.encode())):
         return texts
     quoted = joined(['"', pc.replace_substring(texts, '"', '""'), '"'])
     return pc.if_else(pc.match_substring_regex(texts, f"[{special}]"), quoted, texts)
@@ -99,7 +99,7 @@ def _quoted_for_csv(texts: Any, delimiter: str) -> Any:
 
 def _has_formula(texts: Any) -> bool:
     offsets = offsets_of(texts)
-    first_bytes = np.frombuffer(bytes_of(texts) + b"x", np.uint8).take(offsets[:-1] - offsets[0])
+    first_bytes = np.frombuffer(bytes_of(texts).tobytes() + b"x", np.uint8).take(offsets[:-1] - offsets[0])
     is_suspect = _MAY_BEGIN_FORMULA.take(first_bytes)
     return bool(is_suspect.any()) and has_formula(texts.filter(from_numpy(is_suspect)).to_pylist())
 
