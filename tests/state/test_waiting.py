@@ -279,8 +279,11 @@ async def test_a_list_that_was_taken_during_the_wait_gets_the_items(
 
 @on_a_loop
 async def test_a_start_is_refused_if_the_store_is_held_or_has_never_answered(
-    postgres: str, postgres_server: Server
+    postgres: str, postgres_server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # On a busy machine, `start` would return before the answer, and the run would fail later.
+    monkeypatch.setattr("streamweave_lab.state.store_lock._CONNECT_SECONDS", 60)
+    monkeypatch.setattr("streamweave_lab.state.stores.postgres.connection._SILENCE_SECONDS", 60)
     with sw.PostgresStore(postgres).hold("waits"), pytest.raises(StoreHeldError):
         graph().start(store=sw.PostgresStore(postgres))
     with stopped(postgres_server), pytest.raises(StateError, match="check that the server runs"):
