@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import random
 import subprocess
 import sys
+from decimal import Decimal
 from typing import Any
 
 import numpy as np
 import pandas as pd
 import polars as pl
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 
 import streamweave_lab as sw
@@ -173,6 +176,21 @@ def test_explain_names_a_node_with_keys_that_makes_rows_of_its_columns(step: Any
     (sentence,) = advice_for(sw.Replay("rows", decimals, time="at"), step)
     assert "many batches become rows at keyed" in sentence
     assert "'price' has the type decimal" in sentence
+
+
+@pytest.mark.parametrize("kind", [pa.decimal128(12, 2), pa.decimal128(38, 30), pa.decimal256(60, 5)], ids=str)
+def test_decimals_of_a_file_are_cast_on_columns_to_the_floats_of_python(kind: Any, tmp_path: Any) -> None:
+    dice = random.Random(1)
+    limits = (10 ** dice.randint(0, kind.precision) for _ in range(2000))
+    prices = [Decimal(f"{dice.randrange(1 - limit, limit)}E-{kind.scale}") for limit in limits]
+    pq.write_table(pa.table({"price": pa.array([None, *prices], kind)}), tmp_path / "prices.parquet")
+    source = sw.connectors.Parquet("rows", tmp_path / "prices.parquet")
+    run = sw.Graph(
+        "g", source >> sw.Assign("cast", price=sw.col("price").cast(float)) >> sw.Collect("out")
+    ).run_to_end()
+    assert run["out"].to_pandas()["price"].tolist()[1:] == [*map(float, prices)]
+    assert [row["price"] for row in run["out"].items] == [None, *map(float, prices)]
+    assert run.status().node("cast").columns_note == "It works on columns."
 
 
 def test_explain_is_silent_about_columns_few_rows_slow_rows_and_lists() -> None:

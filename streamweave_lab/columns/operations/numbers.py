@@ -12,6 +12,7 @@ from functools import partial, reduce
 from typing import Any
 
 import numpy as np
+import pyarrow as pa
 import pyarrow.compute as pc
 
 from streamweave_lab.columns.arrays import from_numpy
@@ -32,10 +33,12 @@ from streamweave_lab.columns.vector import (
     check_exact,
     largest,
     numbers_of,
+    vector_of,
 )
 from streamweave_lab.graph.fields import on_rows
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import is_meant_as_text, of_two_values
+from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.operations.methods import constant_arguments
 from streamweave_lab.graph.values.calculating import rounded
 from streamweave_lab.graph.values.kinds import is_numeral
@@ -152,7 +155,14 @@ def nearest(expression: Expression, vector: Vector) -> Vector:
 def cast(expression: Expression, columns: Columns) -> Vector:
     """Return the values in another type."""
     inner, to = expression.operands
-    vector = values_of(inner, columns)
+    try:
+        vector = values_of(inner, columns)
+    except NeedsRows:  # decimals have no Vector
+        array = columns.array(inner.operands[0]) if to == "float" and inner._is_field else None
+        if array is None or not pa.types.is_decimal(array.type):
+            raise
+        # Arrow's direct cast may miss the nearest float, which Python gives.
+        return vector_of(repr(expression), array.cast(pa.string()).cast(pa.float64()))
     if vector.kind in NUMBER_KINDS and to in NUMBER_KINDS:
         return _cast_number(vector, to)
     if vector.kind in TIME_KINDS and to == "datetime":
