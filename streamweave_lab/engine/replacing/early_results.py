@@ -1,4 +1,4 @@
-"""Let `run["name"]` show results while a new run still waits for its store, or for the run that it replaces.
+"""A new run may have to wait for its store or for an earlier run. This module makes its results readable meanwhile.
 
 A sink such as Collect creates its list of results in its hook `opened`, and gets saved ones in its hook `restore`. A
 cell may ask for them right after `start()`, so these hooks are called early. But the earlier run may still be writing,
