@@ -35,7 +35,7 @@ from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.so_far import so_far
 from streamweave_lab.operators.function_base import NOT_VALUES, C, Failed, FunctionNode, check_key, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.operators.keyed.expiry import keyed_state
+from streamweave_lab.operators.keyed.expiry import ExpireBy, keyed_state
 from streamweave_lab.operators.keyed.on_columns.node import KeyedOnColumns
 from streamweave_lab.operators.keyed.running_results import SendsRunningResults
 from streamweave_lab.operators.values.copies import PIECE, returns_copy
@@ -90,7 +90,8 @@ class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningRes
     Each value replaces the one before it of its key, so the start warns of a later node that would add up or rank them
     all. `final=False` says that you want every version there.
 
-    `expire_after` forgets a key that has had no item for that many seconds of the run's clock.
+    `expire_after` forgets a key that has had no item for that many seconds of the run's clock. With
+    `expire_by="event_time"` they are seconds of event time, so that a backfill forgets as a live run would.
     """
 
     keeps_times = True  # each result leaves at once, with the event time of its item
@@ -109,6 +110,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningRes
         initial: O_co,
         key: Callable[[I_contra], Hashable] | Names | None = None,
         expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
         final: Literal[False] | None = None,
     ) -> None: ...
     @overload
@@ -120,6 +122,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningRes
         initial: O_co,
         key: Callable[[I_contra], Hashable] | Names | None = None,
         expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
         final: Literal[False] | None = None,
         config: type[C],
     ) -> None: ...
@@ -131,6 +134,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningRes
         *,
         key: Callable[[T], Hashable] | Names | None = None,
         expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
         final: Literal[False] | None = None,
     ) -> None: ...
     def __init__(
@@ -141,12 +145,13 @@ class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningRes
         initial: Any = _NOT_GIVEN,
         key: Callable[[Any], Hashable] | Names | None = None,
         expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
         final: Literal[False] | None = None,
         config: type[Config] | None = None,
     ) -> None:
         super().__init__(name)
         self._key = picker(self, "key", key)
-        self._set_key_expiry(expire_after)
+        self._set_key_expiry(expire_after, expire_by)
         self._set_final(final)
         if isinstance(f, Fold | Mapping) and not callable(f):
             if initial is not _NOT_GIVEN or config is not None:
@@ -211,7 +216,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningRes
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Update the value of each item's key, and send the new values."""
-        key_of = self._touching_keys(self._key or no_key)
+        key_of = self._touching_keys(self._key or no_key, batch.times)
         self._sent_copies.note_items(batch.items)
         items = each_item(self, batch.items, batch.times)
         if self._row_maker:

@@ -4,8 +4,17 @@ A subclass such as Reduce or Latest registers its dict with `_keep_by_key`, and 
 "touch" a key is to note that it was used just now. With `expire_after`, an `IdleKeys` records these times (the "ages")
 and sets an alarm, at which the keys that were idle for too long are deleted.
 
-A snapshot is the dict itself, or with `expire_after` the pair `(dict, (expired count, [(key, last use), …]))`. Both
-forms can be restored, so the option can be added or removed between runs.
+With `expire_by="event_time"`, an `EventExpiry` does that instead, and the node takes only rows. A subclass must:
+
+1. Pass the argument on: `self._set_key_expiry(expire_after, expire_by)`.
+2. Read keys through `self._touching_keys(key_of, batch.times)`, once for each item and in their order. Or call
+   `self._use_key(key, time)`. Either may call `_drop_idle_key`, so read the key's state afterwards. Both raise
+   NoEventTimeError for an item without a time. A node that sorts uses a key when the item's turn has come, with the
+   plain time.
+3. If its `advanced` does not call that of this class: end it with `self._expire_keys(frontier)`.
+
+A snapshot is the dict itself, or with `expire_after` the pair `(dict, (expired count, [(key, last use), …], …))`. All
+forms can be restored, so the options can change between runs. Keys without a fitting age count as just used.
 
 A `KeyedTable` wraps a dict, and collects its changed keys in `touched`, so that a checkpoint can write only those. A
 shard is a copy of the graph that handles some of the keys, and a `Deal` divides dicts and lists among shards by key.
@@ -18,9 +27,10 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import takewhile
 from operator import itemgetter
-from typing import Any, TypeVar
+from typing import Any, Literal, TypeVar, get_args
 
 from streamweave_lab.durations import Duration, seconds_above_zero
+from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.facts import State
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.clocked.timers import Alarm
@@ -28,13 +38,12 @@ from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.contents.facts import Due, Held
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
+from streamweave_lab.operators.keyed.event_expiry import REPORT_EVERY, EventExpiry, is_by_event_time
 from streamweave_lab.operators.keyed.standstill import Standstill, WaitsForItems
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
 from streamweave_lab.operators.values.restoring import used_up
 
-_REPORT_EVERY = 60.0
-"""The least seconds between two `node.keys_expired` events of a node."""
-
+ExpireBy = Literal["clock", "event_time"]
 
 V = TypeVar("V")
 
@@ -48,13 +57,39 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
     _idle_key_seconds: float | None = None
     """The option `expire_after`, in seconds."""
     _key_expiry: IdleKeys | None = None
-    """None without `expire_after`, and before the node is opened."""
+    """None unless the node is open, and its keys expire by the clock."""
+    _expires_by_event_time = False
+    _event_expiry: EventExpiry | None = None
+    """None unless the node is open, and its keys expire by event time."""
+
+    @property
+    def _key_ages(self) -> IdleKeys | EventExpiry | None:
+        return self._key_expiry or self._event_expiry
 
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
-        if self._idle_key_seconds is not None:
+        if self._idle_key_seconds is None:
+            return
+        if self._expires_by_event_time:
+            self._event_expiry = EventExpiry(self, self._idle_key_seconds)
+        else:
             self._key_expiry = IdleKeys(self, self._idle_key_seconds)
+
+    def advanced(self, frontier: float) -> None:
+        """Forget the keys that have been idle for too long in event time."""
+        super().advanced(frontier)
+        self._expire_keys(frontier)
+
+    def _expire_keys(self, frontier: float) -> None:
+        """Free the keys that no item can find any more. This waits for the work that the node has begun."""
+        if self._event_expiry:
+            do_in_turns(self, self._event_expiry.expiring(self.frontier_out(frontier)))
+
+    def _fields_needed(self) -> frozenset[str] | str:
+        """For subclasses that can take columns: ask for rows if a key may expire within a batch."""
+        later_base: Any = super()
+        return 'it has expire_by="event_time"' if self._expires_by_event_time else later_base._fields_needed()
 
     def woken(self, now: float) -> None:
         """Forget the keys that have been idle for too long."""
@@ -73,7 +108,13 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
         if self._key_expiry:
             self._key_expiry.put_off(standstill)
 
-    def _set_key_expiry(self, expire_after: Duration | None) -> None:
+    def _set_key_expiry(self, expire_after: Duration | None, expire_by: ExpireBy = "clock") -> None:
+        if expire_by not in get_args(ExpireBy):
+            raise GraphError(f'{self!r}: expire_by must be "clock" or "event_time", not {expire_by!r}')
+        if expire_by == "event_time":
+            if expire_after is None:
+                raise GraphError(f'{self!r}: expire_by= needs a duration too, such as expire_after="1h"')
+            self._expires_by_event_time = True
         if expire_after is not None:
             expire_after = seconds_above_zero(self, "expire_after", expire_after)
         self._idle_key_seconds = expire_after
@@ -84,7 +125,7 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
         return values
 
     def _state_tables(self) -> Sequence[Table]:
-        return (self._key_table, self._key_expiry.ages) if self._key_expiry else (self._key_table,)
+        return (self._key_table, self._key_ages.ages) if self._key_ages else (self._key_table,)
 
     def _state_views(self) -> Iterable[StateView]:
         return (StateView(self._key_table.values, self._describe_stored),)
@@ -94,19 +135,34 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
         return Held(stored)
 
     def _timers_of(self, key: Any) -> Iterable[Due]:
-        return self._key_expiry.timers_of(key) if self._key_expiry else ()
+        return self._key_ages.timers_of(key) if self._key_ages else ()
+
+    def _keeps_idle_key(self, key: Any) -> bool:
+        """Return whether an idle key must stay for another period."""
+        return False
 
     def _drop_idle_key(self, key: Any) -> bool:
         """Delete the state of a key, and return whether there was any."""
         return self._key_table.remove(key)
 
-    def _touching_keys(self, key_of: Callable[[Any], Any]) -> Callable[[Any], Any]:
-        """Return the key function for one batch. It notes that each key is in use."""
+    def _use_key(self, key: Any, time: float | None) -> None:
+        """Note that an item of this event time uses a key. By event time, first forget the key if it was idle."""
+        if self._event_expiry:
+            self._event_expiry.use(key, time)
+        elif self._key_expiry:
+            self._key_expiry.touch(key)
+
+    def _touching_keys(
+        self, key_of: Callable[[Any], Any], times: Sequence[float] | None = None
+    ) -> Callable[[Any], Any]:
+        """Return the key function for one batch with these event times. It does what `_use_key` does."""
+        if self._event_expiry:
+            return self._event_expiry.using(key_of, times)
         return self._key_expiry.touching(key_of) if self._key_expiry else key_of
 
     def _table_with_ages(self) -> Any:
         """Return a snapshot: the table itself, or with `expire_after` a pair of it and the ages."""
-        return (self._key_table, self._key_expiry.snapshot()) if self._key_expiry else self._key_table
+        return (self._key_table, self._key_ages.snapshot()) if self._key_ages else self._key_table
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         """Redistribute the snapshots of the old shards among the new ones.
@@ -123,8 +179,8 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
         """Restore the ages from either kind of snapshot, and return its dictionary."""
         has_ages = isinstance(state, tuple)
         by_key: dict[Any, Any] = state[0] if has_ages else state
-        if self._key_expiry:
-            self._key_expiry.restore(state[1] if has_ages else None, by_key)
+        if self._key_ages:
+            self._key_ages.restore(state[1] if has_ages else None, by_key)
         return by_key
 
 
@@ -193,7 +249,9 @@ class IdleKeys:
             if used_at + self._seconds > time_of_day:
                 break
             self.ages.remove(key)
-            if node._drop_idle_key(key):
+            if node._keeps_idle_key(key):
+                self.touch(key)
+            elif node._drop_idle_key(key):
                 node.expired_keys += 1
             yield
         self._set_alarm()
@@ -207,7 +265,7 @@ class IdleKeys:
             return
         node = self._node
         self._reported_count = node.expired_keys
-        self._next_report_at = time_of_day + _REPORT_EVERY
+        self._next_report_at = time_of_day + REPORT_EVERY
         message = f"{node.name} forgot keys that were idle for {self._seconds:g} s: {self._reported_count:,} so far"
         node.tell("node.keys_expired", message)
 
@@ -230,6 +288,8 @@ class IdleKeys:
     def restore(self, state: Any, keys: Iterable[Any]) -> None:
         """Continue from a snapshot. Those of `keys` that it lacks, as after a migration, count as used now."""
         now = self.alarm.now()
+        if is_by_event_time(state):
+            state = (state[0], ())
         self._reported_count, ages = state or (0, ())
         self._node.expired_keys = self._reported_count
         # Free all pairs before the table grows, or it is scattered over their memory and keeps that in use.
@@ -246,7 +306,11 @@ class IdleKeys:
 
 
 def dealt_ages(snapshots: Sequence[Any], deal: Deal) -> dict[int, Any]:
-    """Redistribute the snapshots of several IdleKeys by key. The first shard gets the whole count of expired keys."""
-    expired_counts = deal.to_first(sum(count for count, _ in snapshots), 0)
-    ages = deal.lists((ages for _, ages in snapshots), itemgetter(0))
+    """Redistribute the snapshots of ages by key. The first shard gets the whole count of expired keys."""
+    expired_counts = deal.to_first(sum(each[0] for each in snapshots), 0)
+    if all(map(is_by_event_time, snapshots)):
+        ages = deal.lists((each[1] for each in snapshots), itemgetter(0))
+        watermark = min(each[2] for each in snapshots)
+        return {shard: (expired_counts[shard], ages[shard], watermark) for shard in deal.shards}
+    ages = deal.lists((each[1] for each in snapshots if not is_by_event_time(each)), itemgetter(0))
     return {shard: (expired_counts[shard], sorted(ages[shard], key=itemgetter(1))) for shard in deal.shards}

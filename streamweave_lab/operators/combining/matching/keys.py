@@ -45,7 +45,7 @@ def comparable(key: Any) -> Any:
 def rekeyed(state: Any, convert: Callable[[Any], Any], merge: Callable[[Any, Any], Any]) -> Any:
     """Return a node's saved table with its keys converted. If two keys become one, `merge` combines their values.
 
-    `state` is a dict by key, or with `expire_after` the pair `(dict, (expired count, [(key, last use), …]))`.
+    `state` is a dict by key, or with `expire_after` the pair `(dict, (expired count, [(key, last use), …], …))`.
     """
     has_ages = isinstance(state, tuple)
     saved = state[0] if has_ages else state
@@ -58,8 +58,8 @@ def rekeyed(state: Any, convert: Callable[[Any], Any], merge: Callable[[Any, Any
             table[key] = merge(table[key], value) if key in table else value
     if not has_ages:
         return table
-    expired_count, ages = state[1]
-    return table, (expired_count, [(convert(key), used_at) for key, used_at in used_up(ages)])
+    expired_count, ages, *rest = state[1]
+    return table, (expired_count, [(convert(key), used_at) for key, used_at in used_up(ages)], *rest)
 
 
 class KeyArgument(NamedTuple):
