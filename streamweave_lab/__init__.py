@@ -93,6 +93,7 @@ if TYPE_CHECKING:
         Merge,
         Pane,
         PerKey,
+        Rate,
         Reduce,
         Replay,
         Retry,
@@ -122,6 +123,7 @@ if TYPE_CHECKING:
         quantiles,
         std,
         sum,
+        transient,
     )
     from streamweave_lab.operators.windows.folds.folds import Fold
     from streamweave_lab.ops.logs.logs import Log
@@ -192,6 +194,7 @@ __all__ = [
     "ProcessingTime",
     "Queue",
     "Quiet",
+    "Rate",
     "Reduce",
     "RemoteRun",
     "Replay",
@@ -260,6 +263,7 @@ __all__ = [
     "std",
     "sum",
     "testing",
+    "transient",
     "when",
     "widgets",
 ]

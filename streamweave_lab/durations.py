@@ -123,13 +123,21 @@ def parse_duration(text: str) -> float:
 
 def parse_rate(rate: Any) -> float:
     """Return the calls of a second for a number or text such as "300/min". Raises: ValueError, with the rule."""
+    calls, seconds = amount_and_period(rate, _HIGHEST_RATE)
+    return calls / seconds
+
+
+def amount_and_period(rate: Any, highest: int = 10**12) -> tuple[float, float]:
+    """Return 300 and 60 for "300/min", and a number with 1 second. Raises: ValueError, with the rule."""
     with suppress(ValueError, TypeError, ArithmeticError):
+        seconds = 1.0
         if isinstance(rate, str):
-            calls, period = re.split("/| per ", rate)
-            rate = float(calls) / parse_duration(f"1{period}" if period.strip().isalpha() else period)
-        if not isinstance(rate, bool) and 0 < rate <= _HIGHEST_RATE:
-            return float(rate)
-    raise ValueError(f'must be like "300/min", "5/s" or "20/10s", above 0 and at most {_HIGHEST_RATE:,} a second')
+            amount, period = re.split("/| per ", rate)
+            rate = float(amount)
+            seconds = parse_duration(f"1{period}" if period.strip().isalpha() else period)
+        if not isinstance(rate, bool) and rate > 0 and 0 < float(rate) / seconds <= highest:
+            return float(rate), seconds
+    raise ValueError(f'must be like "300/min", "5/s" or "20/10s", above 0 and at most {highest:,} a second')
 
 
 def rate_text(rate: float) -> str:

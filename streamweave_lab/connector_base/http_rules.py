@@ -22,6 +22,7 @@ MAX_REDIRECTS = 10
 """A client gives up on a request that is redirected more often than this."""
 _REDIRECT_STATUSES = (301, 302, 303, 307, 308)
 _USUAL_TEMPORARY_STATUSES = (408, 429, 500, 502, 503, 504)
+_NUMBER = re.compile(r"[0-9]+(\.[0-9]+)?")
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 
 
@@ -99,8 +100,10 @@ def parse_http_date(text: str | None) -> float | None:
 
 def retry_after(headers: Mapping[str, str]) -> float:
     """Return the seconds to wait that the header Retry-After asks for, as a number or a date; 0 if it asks for none."""
+    if _NUMBER.fullmatch(milliseconds := headers.get("Retry-After-Ms", "").strip()):  # OpenAI's and Azure's exact form
+        return float(milliseconds) / 1000
     value = headers.get("Retry-After", "").strip()
-    if re.fullmatch(r"[0-9]+(\.[0-9]+)?", value):
+    if _NUMBER.fullmatch(value):
         return float(value)
     retry_at = parse_http_date(value)
     if retry_at is None:

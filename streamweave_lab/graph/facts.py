@@ -149,6 +149,8 @@ class Facts(NamedTuple):
     """If all items wait equally long: returns the seconds until the last one leaves."""
     limits_rate: bool = False
     """Whether it lets only so many items pass in a given time."""
+    shared_limits: frozenset[bytes] = frozenset()
+    """The identity of each such limit that other nodes may have too."""
     makes_calls: bool = False
     """Whether the engine calls its function for it, with its batches, rate and attempts. Such a node is a `Call`."""
     takes_tables: bool = False

@@ -14,6 +14,8 @@ from streamweave_lab.operators.replay.replay import Replay
 
 if TYPE_CHECKING:
     from streamweave_lab.operators.calls.call import Call
+    from streamweave_lab.operators.calls.failures import transient
+    from streamweave_lab.operators.calls.rate import Rate
     from streamweave_lab.operators.clocked.batches import Batches
     from streamweave_lab.operators.clocked.delay import Delay
     from streamweave_lab.operators.clocked.retry import Retry
@@ -83,6 +85,7 @@ __all__ = [
     "Pane",
     "PerKey",
     "Ranking",
+    "Rate",
     "Reduce",
     "Replay",
     "Retry",
@@ -113,6 +116,7 @@ __all__ = [
     "quantiles",
     "std",
     "sum",
+    "transient",
 ]
 
 _NAMES_BY_MODULE = {
@@ -130,6 +134,8 @@ _NAMES_BY_MODULE = {
     "rolling.rolling": ("Rolling", "previous"),
     "top_k": ("Ranking", "TopK"),
     "calls.call": ("Call",),
+    "calls.failures": ("transient",),
+    "calls.rate": ("Rate",),
     "clocked.retry": ("Retry",),
     "route": ("Iterate", "Route"),
     "reshaping.assign": ("Assign",),

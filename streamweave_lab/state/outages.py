@@ -110,11 +110,14 @@ def status_may_pass(status: int) -> bool:
 
 
 def http_status_of(error: BaseException) -> int | None:
-    """Return the status in an error of a schema registry's client, httpx, requests, aiohttp or urllib."""
+    """Return the status in an error of a schema registry's client, httpx, requests, botocore, aiohttp or urllib."""
     if isinstance(status := getattr(error, "http_status_code", None), int):
         return status
-    if isinstance(status := getattr(getattr(error, "response", None), "status_code", None), int):
+    response = getattr(error, "response", None)
+    if isinstance(status := getattr(response, "status_code", getattr(error, "status_code", None)), int):
         return status
+    if isinstance(response, dict) and (status := response.get("ResponseMetadata", {}).get("HTTPStatusCode")):
+        return int(status)
     status = getattr(error, "status", None) if hasattr(error, "headers") else None
     return status if isinstance(status, int) else None
 

@@ -82,7 +82,7 @@ def slots_text(node: NodeStatus) -> str:
 def slots_by_load(status: Status) -> list[tuple[str, int]]:
     """Return the slots of each node whose load tells how many are in use. Waiting for a rate is load too."""
     unpaced = (node for node in status.nodes if not status.tunable.get(node.name, {}).get("rate"))
-    return [(node.name, node.slots) for node in unpaced if node.slots]
+    return [(node.name, node.slots) for node in unpaced if node.slots and "paced" not in node.traits]
 
 
 def enough_seconds(ahead: WorkAhead) -> int:

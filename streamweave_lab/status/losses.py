@@ -33,8 +33,9 @@ def order_topic(event: str, level: str, node: str | None) -> str | None:
 
 
 def warns_of_data(event: str, level: str) -> bool:
-    """Return whether an event is a warning about input, output or the store, such as that rows may be lost."""
+    """Return whether an event is a warning about input, output, calls or the store, such as that rows may be lost."""
     prefixes = (
+        "call.",
         "data.",
         "source.",
         "sink.",

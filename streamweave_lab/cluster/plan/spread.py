@@ -223,6 +223,12 @@ def _kept_in_order(graph: Graph) -> dict[str, str]:
     return {node.name: setter.name for setter in setters for node in (*nodes_before(graph, setter.name), setter)}
 
 
+def _sharing_a_limit(graph: Graph, node: Node) -> list[str]:
+    """Return the other nodes that have one of this node's limits."""
+    limits = facts_of(node).shared_limits
+    return [other.name for other in graph if limits and other is not node and limits & facts_of(other).shared_limits]
+
+
 def _is_stateless(node: Node) -> bool:
     return (
         node.spread == "anywhere"
@@ -391,7 +397,10 @@ class _Planner:
     def _place_together(self, node: Node, edges: list[Edge], why: str) -> None:
         """Put a node on one shard: on that of its senders if they all run on the same one."""
         sender_places = {self._places[edge.source.node.name] for edge in edges}
-        if len(sender_places) == 1 and all(len(places) == 1 for places in sender_places):
+        if sharers := _sharing_a_limit(self._graph, node):
+            home = frozenset((0,))
+            why = f"shares a Rate with {', '.join(sharers)}; its concurrency counts only once"
+        elif len(sender_places) == 1 and all(len(places) == 1 for places in sender_places):
             (home,) = sender_places
         else:
             home = frozenset((next(self._next_home),))

@@ -23,7 +23,7 @@ from streamweave_lab.status.document import EventStatus
 OLD_RESULTS = "earlier results are from the old code"
 _MAX_NAMES = 8
 
-# The warnings that are printed under the cell, in addition to all whose names begin with "data.".
+# The warnings that are printed under the cell, in addition to all whose names begin with "call." or "data.".
 _PRINTED_FOR_ANY_RUN = frozenset(("node.state_lost", "node.value_shared", "node.edit_ignored", "source.used_before"))
 _PRINTED_FOR_A_LIVE_RUN = frozenset(
     (
@@ -96,6 +96,6 @@ def _is_printed(happened: EventStatus, *, is_live: bool) -> bool:
         return True
     if happened.level != "warning":
         return False
-    if event in _PRINTED_FOR_ANY_RUN or event.startswith("data."):
+    if event in _PRINTED_FOR_ANY_RUN or event.startswith(("call.", "data.")):
         return True
     return event in _PRINTED_FOR_A_LIVE_RUN if is_live else event.startswith("source.")

@@ -12,10 +12,11 @@ from itertools import count
 from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_by
+from streamweave_lab.engine.core.runners.calls.caller import Caller
 from streamweave_lab.engine.starting.calling_thread import _real_loop, running_loop_set_aside
 from streamweave_lab.engine.timers import sleep_until
 from streamweave_lab.errors import CallTimeoutError, user_failure
+from streamweave_lab.operators.calls.failures import wait_asked_by
 from streamweave_lab.operators.calls.pace import Pace
 from streamweave_lab.operators.values.originals import Original
 

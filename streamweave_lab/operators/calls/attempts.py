@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
-from streamweave_lab.errors import GraphError, NotAwaitedError
+from streamweave_lab.errors import GraphError, NotAwaitedError, user_failure
+from streamweave_lab.graph.checks.user_functions import kind_of
+from streamweave_lab.operators.calls.failures import status_of, transient
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.operators.function_base import FunctionNode
 from streamweave_lab.operators.values.originals import MAKE_A_NEW_ITEM, Original
 
-ErrorTypes = type[Exception] | tuple[type[Exception], ...]
+ErrorTypes = type[Exception] | tuple[type[Exception], ...] | Callable[[Any], object]
+"""The value of `errors=`: the exceptions to retry, or a function that says so of each."""
 
 _REPORT_EVERY = 60.0
 """The least seconds between two `node.retrying` events of a node."""
@@ -30,7 +34,8 @@ class Attempting(FunctionNode):
     _retries = 0
     _tell_at = -math.inf
     """The time from which the next retry is reported."""
-    _has_warned_of_change = False
+    _warned_of: frozenset[str] = frozenset()
+    """The events that come only once, and have come."""
 
     def _set_attempts(
         self, attempts: int, delay: Duration, backoff: float, max_delay: Duration | None, errors: ErrorTypes
@@ -43,30 +48,33 @@ class Attempting(FunctionNode):
             raise GraphError(f"{self!r}: backoff must be a finite number of at least 1, not {backoff!r}")
         error_types = errors if isinstance(errors, tuple) else (errors,)
         are_exceptions = all(isinstance(kind, type) and issubclass(kind, Exception) for kind in error_types)
-        if not error_types or not are_exceptions:
-            raise GraphError(f"{self!r}: errors must be an exception class or a tuple of them, not {errors!r}")
+        is_function = callable(errors) and not isinstance(errors, type) and kind_of(errors) is None
+        if not is_function and not (error_types and are_exceptions):
+            raise GraphError(
+                f"{self!r}: errors must be an exception class or a tuple of them, or a plain function of the error "
+                f"such as sw.transient, not {errors!r}"
+            )
         self._attempts = attempts
         self._delay = delay
         self._backoff = float(backoff)
-        self._errors = error_types
+        self._errors: Any = errors if is_function else error_types
 
     def _item_again(self, original: Original, *, is_in_use: bool = False) -> Any:
         """Return an item as it was before a failed attempt. Warn once if it has changed, and cannot be copied."""
         item = original.value(is_in_use=is_in_use)
-        if item is original.item and not self._has_warned_of_change and original.has_changed():
-            self._has_warned_of_change = True
+        if item is original.item and "data.item_half_done" not in self._warned_of and original.has_changed():
             message = (
                 f"{self.name} has changed an item in a failed attempt, and goes on with the changed "
                 f"{type(item).__name__}, which is too large or impossible to copy; {MAKE_A_NEW_ITEM}"
             )
-            self.tell("data.item_half_done", message, "warning")
+            self._warn_once_of("data.item_half_done", message)
         return item
 
     def _wait_after(self, error: BaseException, attempts_made: int) -> float | None:
         """Count a failed attempt. Return the seconds until the next one; None if it was the last."""
         self._failed_attempts += 1
-        is_retryable = isinstance(error, self._errors) and not isinstance(error, NotAwaitedError | WrongResultsError)
-        if attempts_made >= self._attempts or not is_retryable:
+        is_mistake = isinstance(error, NotAwaitedError | WrongResultsError)
+        if attempts_made >= self._attempts or is_mistake or not self._is_selected(error):
             return None
         self._retries += 1
         if (now := self.clock.now()) >= self._tell_at:
@@ -77,3 +85,28 @@ class Attempting(FunctionNode):
             return min(self._delay * self._backoff ** (attempts_made - 1), self._longest)
         except OverflowError:
             return self._longest
+
+    def _is_selected(self, error: BaseException) -> bool:
+        """Return whether `errors=` asks for another attempt after this error."""
+        if self._errors == (Exception,) and (status := status_of(error)) and not transient(error):
+            message = (
+                f"{self.name} repeats a request that got the HTTP status {status}, which is unlikely to change; "
+                f"pass errors=sw.transient to repeat only timeouts, lost connections, 408, 429 and 5xx"
+            )
+            self._warn_once_of("call.not_transient", message)
+        if isinstance(self._errors, tuple):
+            return isinstance(error, self._errors)
+        try:
+            return isinstance(error, Exception) and bool(self._errors(error))
+        except user_failure() as problem:
+            message = (
+                f"{self.name} does not try again after {type(error).__name__}, because its errors= function raised "
+                f"{type(problem).__name__}; let that function return True or False for any error"
+            )
+            self._warn_once_of("call.errors_failed", message)
+            return False
+
+    def _warn_once_of(self, event: str, message: str) -> None:
+        if event not in self._warned_of:
+            self._warned_of |= {event}
+            self.tell(event, message, "warning")

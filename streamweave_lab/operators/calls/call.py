@@ -5,20 +5,28 @@ The node has the arguments, and knows what its function takes and returns. `engi
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sized
+from collections.abc import Callable, Iterable, Mapping, Sequence, Sized
 from inspect import isawaitable
 from itertools import islice
-from typing import Any
+from typing import Any, Literal
+
+from pydantic import BaseModel
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration, parse_rate, seconds_above_zero
-from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.facts import Facts
+from streamweave_lab.errors import GraphError, NotAwaitedError
+from streamweave_lab.graph.facts import Facts, Read
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.operators.calls.attempts import Attempting, ErrorTypes, WrongResultsError
+from streamweave_lab.operators.calls.failures import status_of, transient
+from streamweave_lab.operators.calls.rate import Rate
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.showing import how_many, show
+
+_ABOUT_THE_ACCOUNT = (401, 402, 407)
+"""HTTP statuses for which no item is to blame: Unauthorized, Payment Required, Proxy Authentication Required."""
 
 
 class Call(Step[I_contra, O_co], Attempting):
@@ -32,22 +40,29 @@ class Call(Step[I_contra, O_co], Attempting):
     - `concurrency`: the most calls that run at once.
     - `rate`: text such as "300/min" or "20/10s", or a number of calls per second. Items wait, and none is dropped. Each
       attempt counts, and a batch is one call. Calls are spread evenly at 98 % of the rate, because requests arrive less
-      evenly than they leave. The rate applies to one node in one run. On workers, a node with a rate runs on one shard.
-      If the node gets its rate only through tuning, each of its shards gets an equal share.
-    - `batch`, `wait`: with `batch=64`, `f` takes a list of up to 64 items and returns as many results, as a list or an
-      array. A batch that is not full is sent after `wait`. If its call fails, all its items fail.
+      evenly than they leave. Such a rate applies to one node in one run. A `Rate` can count tokens, and several nodes
+      can share it. A list applies all its limits. On workers, a node with a rate runs on one shard. If the node gets
+      its rate only through tuning, each of its shards gets an equal share.
+    - `batch`, `wait`: with `batch=64`, `f` takes a list of up to 64 items and returns as many results, as a list, an
+      array, a Series or a generator. One record, such as a dict, a named tuple or a pydantic model, is refused. A batch
+      that is not full is sent after `wait`. If its call fails, all its items fail.
+    - `split`: a batch that fails is halved, until only its bad items are refused. One bad item in 64 takes 12 further
+      calls. A batch first uses its `attempts` if `errors` selects the error, or without `errors` if it is transient.
+      Each half has all attempts again. The HTTP statuses 401, 402 and 407 refuse the whole batch.
     - `attempts`: the most calls for one item. The item then leaves by `error` with its last failure. While an item
       waits for a retry, calls continue for about 1,000 later items, whose results wait.
     - `delay`, `backoff`, `max_delay`: the first wait is `delay`, and each further one is `backoff` times as long, up to
       `max_delay` (by default 60 seconds, or `delay` if that is longer).
-    - `errors`: the exceptions to retry. After any other exception, the item leaves by `error` at once.
+    - `errors`: the exceptions to retry, or a function that says so of each, such as `sw.transient`. After any other
+      exception, the item leaves by `error` at once. The default retries all, and warns once of a status such as 401.
     - `timeout`: a slower attempt fails with a CallTimeoutError. A coroutine is cancelled. A thread cannot be cancelled,
       so it is abandoned and no longer counts for `concurrency`. A node abandons at most 100 calls; the next one hangs.
     - `config`: with `config=FlightsConfig` the node calls `f(item, config)` with the current configuration.
 
-    **Retry-After.** An exception may have `retry_after`, or the header Retry-After in its `headers` or
-    `response.headers`, as the HTTP errors of httpx, requests, aiohttp and urllib do. The node then starts no call for
-    that long, and this wait replaces `delay`. Afterwards it starts with one call, and doubles the number each round.
+    **Retry-After.** An exception may have `retry_after`, or the header Retry-After or Retry-After-Ms, as the HTTP
+    errors of httpx, requests, aiohttp, urllib and botocore do. The node then starts no call for that long, and this
+    wait replaces `delay`. It warns of a wait over 5 seconds. Afterwards it starts with one call, and doubles the number
+    each round.
 
     **Changed items.** With `attempts` above 1, each attempt and the port `error` get the item as it arrived: a copy, if
     a failed attempt has changed it. Connections and locks in it are not copied, nor is an item with over 32 MB of
@@ -76,8 +91,9 @@ class Call(Step[I_contra, O_co], Attempting):
         f: Callable[..., Any],
         *,
         concurrency: int = 1,
-        rate: str | float | None = None,
+        rate: str | float | Rate | Sequence[str | float | Rate] | None = None,
         batch: int | None = None,
+        split: bool = False,
         wait: Duration = 0.05,
         attempts: int = 1,
         delay: Duration = 1.0,
@@ -96,21 +112,29 @@ class Call(Step[I_contra, O_co], Attempting):
         self.batch = batch
         """The most items of a call; None if the function takes single items."""
         self._wait = seconds_above_zero(self, "wait", wait)
+        if split and batch is None:
+            raise GraphError(f"{self!r}: split=True halves a batch that fails, so it needs batch=")
+        self._splits_batches = split
+        limits = rate if isinstance(rate, list | tuple) else [] if rate is None else [rate]
+        self._shared_rates = tuple(dict.fromkeys(each for each in limits if isinstance(each, Rate)))
         try:
-            self.rate = None if rate is None else parse_rate(rate)
-            """The most calls in a second; None if there is no limit."""
+            self.rate = min((parse_rate(each) for each in limits if not isinstance(each, Rate)), default=None)
+            """The most calls in a second, apart from any `Rate`; None if there is no such limit."""
         except ValueError as rule:
             raise GraphError(f"{self!r}: rate {rule}, not {show(rate, 80)}") from None
 
     def __streamweave_facts__(self) -> Facts:
+        costs = (Read(rate._cost, Use.VALUE) for rate in self._shared_rates if rate._cost is not None)
         return Facts(
-            reads=self._function_reads(),
+            reads=(*self._function_reads(), *costs),
             sends="values",
             multiplies=False,
             depends_on_order=False,
             lineage="item",
             makes_calls=True,
-            limits_rate=self.rate is not None,
+            limits_rate=self.rate is not None or bool(self._shared_rates),
+            shared_limits=frozenset(rate._identity for rate in self._shared_rates),
+            traits=("paced",) if self._shared_rates else (),
             counters={"failed_attempts": lambda: self._failed_attempts},
         )
 
@@ -123,6 +147,15 @@ class Call(Step[I_contra, O_co], Attempting):
         arguments = super()._tunable_arguments() | {"rate": self.rate}
         return arguments | {"batch": self.batch} if self.batch else arguments
 
+    def _after_failure(self, error: BaseException, attempts_made: int, items: int) -> float | Literal["halve"] | None:
+        """Count a failed call. Return the seconds until the next attempt, "halve", or None to refuse its items."""
+        may_halve = self._splits_batches and items > 1 and not isinstance(error, NotAwaitedError)
+        if not may_halve or status_of(error) in _ABOUT_THE_ACCOUNT:
+            return self._wait_after(error, attempts_made)
+        if self._errors == (Exception,) and not transient(error):  # the halves are its further attempts
+            attempts_made = self._attempts
+        return self._wait_after(error, attempts_made) or "halve"
+
     def _argument(self, items: list[Any]) -> Any:
         """Return what the function gets for the items of one call."""
         return items.copy() if self.batch else items[0]
@@ -131,9 +164,7 @@ class Call(Step[I_contra, O_co], Attempting):
         """Return the result of each item from the function's answer. Raises: WrongResultsError."""
         if not self.batch:
             return [answer]
-        # These can be iterated, but give letters, names or columns, or have no order.
-        is_misleading = isinstance(answer, str | bytes | Mapping | set | frozenset) or hasattr(answer, "columns")
-        if is_misleading or not isinstance(answer, Iterable):
+        if not _is_like_a_list(answer):
             returned = "None" if answer is None else f"a {type(answer).__name__}"
         elif len(results := list(islice(answer, items + 1))) == items:
             return results
@@ -145,3 +176,12 @@ class Call(Step[I_contra, O_co], Attempting):
             f"the function of {self.name} got a batch of {how_many(items, 'item')} and returned {returned}; "
             f"return a list with one result for each item, in the same order"
         )
+
+
+def _is_like_a_list(answer: Any) -> bool:
+    """Return whether iterating over an answer gives results, and not letters, names, fields, columns or chunks."""
+    if not isinstance(answer, Iterable) or isinstance(answer, str | bytes | bytearray | Mapping | set | frozenset):
+        return False
+    kind: Any = type(answer)
+    is_record = kind.__iter__ is BaseModel.__iter__ or hasattr(kind, "_fields")  # the latter is a named tuple
+    return not (is_record or hasattr(answer, "columns") or hasattr(answer, "status_code"))

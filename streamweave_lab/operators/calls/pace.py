@@ -1,12 +1,13 @@
-"""Pace: says when the next call may begin, so that a server never counts more calls than a rate allows.
+"""Pace: says when the next call may begin, so that a server never counts more than one limit allows.
 
 Calls are spread evenly, because that satisfies fixed windows, sliding windows and token buckets alike. Timers come a
-little late, so the next calls may catch up, but never beyond the calls of one second in any second.
+little late and costs differ, so the next calls may catch up, but never beyond the allowance within any window.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from itertools import takewhile
 from math import ceil, inf
 
 from streamweave_lab.clock import Clock
@@ -14,43 +15,79 @@ from streamweave_lab.graph.placement import Placement
 
 _USED = 0.98
 """The share of the rate that is used. Requests do not reach a server as evenly as they leave."""
-_CATCH_UP_SECONDS = 0.05
+_CATCH_UP = 0.05
+"""The share of the period by which calls may catch up."""
 _NEARLY = 0.9
+_ENTRIES_IN_A_WINDOW = 1000
+"""Calls that cost less than this part of the allowance are noted together, to save memory in a long window."""
 
 
 class Pace:
-    """The rate of one running node. If the node is on several shards, they take turns by the time of day."""
+    """One limit of `rate` a second. With a `period` it counts costs within so many seconds, and otherwise calls.
 
-    def __init__(self, clock: Clock, rate: float, placement: Placement | None, earlier: Pace | None = None) -> None:
+    If its node is on several shards, they take turns by the time of day.
+    """
+
+    def __init__(
+        self, clock: Clock, rate: float, placement: Placement | None = None, *, period: float | None = None
+    ) -> None:
         self._clock = clock
-        self.rate = rate
         self._shards = len(placement.shards) if placement else 1
         self._turn = sorted(placement.shards).index(placement.shard) if placement else 0
         self.interval = self._shards / (rate * _USED)
-        """The seconds from one call to the next."""
-        self._calls = ceil(rate / self._shards)
-        """The calls of one second, or one call."""
-        last_call = earlier._began[-1] if earlier else -inf
-        self._began: deque[float] = deque([last_call], maxlen=self._calls + 1)
-        self._next = last_call + self.interval
+        """The seconds from one call to the next, if it costs 1."""
+        self._allowance = ceil(rate / self._shards) if period is None else rate * period
+        self._window = self._allowance * self.interval
+        self._catch_up = _CATCH_UP * (period or 1.0)
+        self._began: deque[tuple[float, float]] = deque()
+        """The time and cost of the last calls: just enough of them to exceed the allowance."""
+        self._spent = 0.0
+        """The sum of those costs."""
+        self._next = -inf
+        self.claims: dict[object, float] = {}
+        """The nodes that wait for this limit, the first one first, each with the end of its turn."""
 
-    def due(self, now: float) -> float:
-        """Return when the next call may begin."""
-        if self._next < now - _CATCH_UP_SECONDS:
+    def continue_after(self, earlier: Pace) -> None:
+        """Keep the new distance from the last call under an earlier limit."""
+        if earlier._began:
+            self._next = earlier._began[-1][0]
+            self.note_call(self._next, 1)
+
+    def due(self, now: float, cost: float, claimant: object) -> float:
+        """Return when a call of this cost may begin."""
+        if self._next < now - self._catch_up:
             self._next = now
             if self._shards > 1:
                 self._next += (self.interval * self._turn / self._shards - self._clock.wall()) % self.interval
-        if len(self._began) < self._calls:
-            return self._next
-        return max(self._next, self._began[-self._calls] + self._calls * self.interval)
+        due = self._next
+        excess = self._spent + cost - self._allowance
+        for began, paid in self._began:
+            if excess <= 0:
+                break
+            excess -= paid
+            due = max(due, began + self._window)
+        ahead = takewhile(lambda other: other is not claimant, self.claims)
+        return max([due, *(self.claims[other] for other in ahead)])
 
-    def note_call(self, now: float) -> None:
+    def room(self, now: float) -> float:
+        """Return the most that a call may cost now."""
+        expired = takewhile(lambda entry: entry[0] + self._window <= now, self._began)
+        return self._allowance - self._spent + sum(paid for _, paid in expired)
+
+    def note_call(self, now: float, cost: float) -> None:
         """Note that a call begins, which was due."""
-        self._next += self.interval
-        self._began.append(now)
+        began = self._began
+        self._next += cost * self.interval
+        self._spent += cost
+        if began and (began[-1][1] + cost) * _ENTRIES_IN_A_WINDOW <= self._allowance:
+            began[-1] = (now, began[-1][1] + cost)
+        else:
+            began.append((now, cost))
+        while self._spent - began[0][1] > self._allowance:
+            self._spent -= began.popleft()[1]
 
     def is_reached(self, now: float) -> bool:
         """Return whether the last calls have used nearly all of the rate. Any thread may call this."""
-        if self._began[0] == -inf:  # there have been too few
+        if self._spent <= self._allowance:  # there have been too few
             return now < self._next
-        return (now - self._began[0]) * _NEARLY <= len(self._began) * self.interval
+        return (now - self._began[0][0]) * _NEARLY <= self._spent * self.interval

@@ -26,7 +26,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, State
 from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.port import I_contra, O_co
-from streamweave_lab.operators.calls.attempts import Attempting
+from streamweave_lab.operators.calls.attempts import Attempting, ErrorTypes
 from streamweave_lab.operators.clocked.delay import PostponingStep
 from streamweave_lab.operators.function_base import is_async
 from streamweave_lab.operators.values.originals import Original
@@ -50,7 +50,8 @@ class Retry(PostponingStep[I_contra, O_co], Attempting):
     for a `Delay`. The event `node.retrying` reports retries, at most once a minute. A `Call` keeps the order,
     and also has threads, a rate and Retry-After.
 
-    Raises: GraphError if a number is out of range, or `errors` is not an exception class or a tuple of them.
+    Raises: GraphError if a number is out of range, or `errors` is not an exception class, a tuple of them, or a
+    function such as `sw.transient`.
     """
 
     ordered = False
@@ -65,7 +66,7 @@ class Retry(PostponingStep[I_contra, O_co], Attempting):
         delay: Duration = 1.0,
         backoff: float = 2.0,
         max_delay: Duration | None = None,
-        errors: type[Exception] | tuple[type[Exception], ...] = Exception,
+        errors: ErrorTypes = Exception,
         concurrency: int = 1,
         hold: int = 10_000,
         config: type[Config] | None = None,

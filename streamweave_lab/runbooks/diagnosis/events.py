@@ -50,6 +50,7 @@ _LAST_FOR_THE_RUN = {Cause.NODE_STOPPED, Cause.METRICS_FOLDED, Cause.DOUBTFUL_DA
 """These causes are reported by one event, and hold for as long as the run lasts."""
 _AT_ONE_INSTANT = CHANGES | {Cause.TAKEOVER, Cause.STORE_WENT_BACK}
 _COVERED_BY_OTHER_RULES = (
+    "call.",
     "source.waiting",
     "sink.waiting",
     "store.",

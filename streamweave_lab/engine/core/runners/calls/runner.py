@@ -10,20 +10,21 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 from heapq import heappop, heappush
-from itertools import zip_longest
+from itertools import count, islice, zip_longest
 from math import ceil, inf
 from typing import Any
 
 from streamweave_lab.config.tuning import Arguments
-from streamweave_lab.durations import rate_text
 from streamweave_lab.engine.core.interfaces import Timer, Turns
 from streamweave_lab.engine.core.runners.async_node import _Slot
-from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_by
+from streamweave_lab.engine.core.runners.calls.caller import Caller
 from streamweave_lab.engine.core.runners.calls.overtaking import OvertakingRunner
 from streamweave_lab.engine.core.runners.node import _TICK
 from streamweave_lab.engine.starting.virtual_time import really_sleep_during, really_wait
+from streamweave_lab.errors import user_failure
 from streamweave_lab.operators.calls.call import Call
-from streamweave_lab.operators.calls.pace import Pace
+from streamweave_lab.operators.calls.failures import wait_asked_by
+from streamweave_lab.operators.calls.pacing import Costs, Pacing, pacing_of
 from streamweave_lab.operators.values.originals import Original, is_mutable
 from streamweave_lab.operators.values.value_shapes import SCALARS
 from streamweave_lab.showing import duration
@@ -73,9 +74,12 @@ class CallRunner(OvertakingRunner):
         self._resting: list[tuple[float, int, _Attempt]] = []
         """A heap of further attempts, each after its time and a serial number."""
         self._unfinished = 0
-        self._keeps_originals = node._attempts > 1
+        self._keeps_originals = node._attempts > 1 or node._splits_batches
         """Whether an item may be needed again after its call has begun: for a retry, or an overtaking barrier."""
-        self._pace: Pace | None = None
+        self._pace: Pacing | None = None
+        self._costs: dict[_Slot, Costs] = {}
+        self._serial = count()
+        self._longest_announced = 0.0
         self._away_until = -inf
         """The time that a server's Retry-After has named."""
         self._slow_start_calls = inf
@@ -144,7 +148,7 @@ class CallRunner(OvertakingRunner):
             return "it waits to try failed calls again"
         has_only_waited_for_rate = self._full_at < now - _LATELY_SECONDS < self._paced_until
         if (pace := self._pace) is not None and (has_only_waited_for_rate or pace.is_reached(now)):
-            return f"its rate of {rate_text(pace.rate)} is the limit"
+            return f"its rate of {pace.text} is the limit"
         return None
 
     def items_by_stage(self) -> dict[str, list[Any]]:
@@ -167,7 +171,7 @@ class CallRunner(OvertakingRunner):
         self.items_in_a_call = node.batch or 1
         self.highest_rate = (node.rate or inf) * self.items_in_a_call
         if "rate" in changes:
-            self._pace = Pace(self.core.clock, node.rate, node._placement, self._pace) if node.rate else None
+            self._pace = pacing_of(self.core.clock, node, self._pace)
         self._begin_calls()
 
     def wake(self) -> None:
@@ -179,15 +183,28 @@ class CallRunner(OvertakingRunner):
         """End the workers, their threads and the timer."""
         super().cancel()
         self.caller.close()
+        if self._pace is not None:
+            self._pace.close()
         self._cancel_timer()
         self._unfinished = 0
 
     # Beginning calls
 
     def _give_to_workers(self, slots: list[_Slot]) -> None:
+        if self._pace is not None and self.node._shared_rates:
+            slots = [slot for slot in slots if self._note_costs(self._pace, slot)]
         self._queued.extend(slots)
         self._unfinished += len(slots)
         self._begin_calls()
+
+    def _note_costs(self, pace: Pacing, slot: _Slot) -> bool:
+        """Note what an item costs, or refuse it. Return whether it gets a call."""
+        try:
+            self._costs[slot] = pace.costs_of(slot.item)
+        except user_failure() as error:
+            slot.error = error
+            slot.done = True
+        return not slot.done
 
     def _append_mark(self, slot: _Slot) -> None:
         super()._append_mark(slot)
@@ -208,19 +225,31 @@ class CallRunner(OvertakingRunner):
                 return
             retry_due = self._resting[0][0] if self._resting else inf
             due = max(min(retry_due, self._queued_due(now)), self._away_until)
-            if self._pace is not None and (paced := self._pace.due(now)) > max(due, now):
-                due = self._paced_until = paced
             if due > now + _TICK:
                 self._timer = core.host.call_at(due, self._on_timer)
                 return
-            if self._pace is not None:
-                self._pace.note_call(now)
-                really_wait(self._pace.interval + _READY_SECONDS)
-            attempt = heappop(self._resting)[2] if retry_due <= now + _TICK else self._first_attempt()
+            retry = self._resting[0][2] if retry_due <= now + _TICK else None
+            size = self.items_in_a_call if self._pace is None else self._admitted(self._pace, retry, now)
+            if not size:
+                return
+            attempt = heappop(self._resting)[2] if retry else self._first_attempt(size)
             if self._keeps_originals:
                 attempt.record_items()
             self._begun[attempt] = None
             super()._give_to_workers([attempt])
+
+    def _admitted(self, pace: Pacing, retry: _Attempt | None, now: float) -> int:
+        """Return how many items the limits allow in the next call. If that is 0, set the timer for it."""
+        slots = retry.members if retry else islice(self._queued, self.items_in_a_call)
+        costs = [self._costs.get(slot, ()) for slot in slots]
+        size, due = pace.admit(now, costs, least=len(costs) if retry else 1)
+        really_wait(max(due - now, pace.interval) + _READY_SECONDS)
+        if not size:
+            self._paced_until = due
+            self._timer = self.core.host.call_at(due, self._on_timer)
+        elif self.node._shared_rates:
+            self.highest_rate = self.items_in_a_call / pace.interval
+        return size
 
     def _seconds_to_wait(self, now: float) -> float:
         """Return the longest wait that a Retry-After, a retry or the rate now causes for an item."""
@@ -228,7 +257,7 @@ class CallRunner(OvertakingRunner):
         if self._pace is None or not self._queued:
             return seconds
         calls = (len(self._queued) + self.ins[0].queued) / self.items_in_a_call
-        return max(seconds, calls * self._pace.interval)
+        return max(seconds, self._paced_until - now, calls * self._pace.interval)
 
     def _queued_due(self, now: float) -> float:
         """Return when the queued items are ready for a call. Their wait for more begins when a worker is free."""
@@ -241,9 +270,9 @@ class CallRunner(OvertakingRunner):
             self._batch_due = now + self.node._wait
         return self._batch_due
 
-    def _first_attempt(self) -> _Attempt:
+    def _first_attempt(self, most: int) -> _Attempt:
         self._batch_due = None
-        size = min(len(self._queued), self.items_in_a_call)
+        size = min(len(self._queued), most)
         return _Attempt([self._queued.popleft() for _ in range(size)], 1)
 
     def _on_timer(self) -> None:
@@ -283,6 +312,7 @@ class CallRunner(OvertakingRunner):
                 slot.result = result
                 slot.error = attempt.error
                 slot.done = True
+                self._costs.pop(slot, None)
         self._begin_calls()
         super()._end_call(attempt)
 
@@ -299,17 +329,31 @@ class CallRunner(OvertakingRunner):
         """Obey the Retry-After of a failed attempt. Return whether its items get another one."""
         now = self.core.clock.now()
         asked = wait_asked_by(failed.error)
-        if asked > _LONG_WAIT_SECONDS and now >= self._away_until:
-            message = f"{self.node.name} makes no call for {duration(asked)}, as its server's Retry-After asks"
-            self.tell("node.retrying", message, "warning")
+        if asked > _LONG_WAIT_SECONDS:
+            self._announce_wait(asked, now)
         if asked:
             self._away_until = max(self._away_until, now + asked)
             self._slow_start_calls = 1
-        wait = self.node._wait_after(failed.error, failed.number)
-        really_wait(max(asked, wait or 0.0))
-        if wait is None:
-            return False
-        due = now + (asked or wait)
+        members = failed.members
+        wait = self.node._after_failure(failed.error, failed.number, len(members))
+        really_wait(asked)
+        if wait == "halve":
+            self._rest(_Attempt(members[: len(members) // 2], 1), now)
+            self._rest(_Attempt(members[len(members) // 2 :], 1), now)
+        elif wait is not None:
+            really_wait(wait)
+            self._rest(_Attempt(members, failed.number + 1), now + (asked or wait))
+        return wait is not None
+
+    def _rest(self, attempt: _Attempt, due: float) -> None:
         self._last_retry = max(self._last_retry, due)
-        heappush(self._resting, (due, self._calls_done, _Attempt(failed.members, failed.number + 1)))
-        return True
+        heappush(self._resting, (due, next(self._serial), attempt))
+
+    def _announce_wait(self, asked: float, now: float) -> None:
+        """Report a long Retry-After. Scripts and cells print only the first one, and those that are much longer."""
+        message = f"{self.node.name} makes no call for {duration(asked)}, as its server's Retry-After asks"
+        if asked > 2 * self._longest_announced:
+            self._longest_announced = asked
+            self.tell("call.waiting", f"{message}; to stay within the server's limit, state it in rate=", "warning")
+        elif now >= self._away_until:
+            self.tell("node.retrying", message, "warning")
