@@ -313,8 +313,10 @@ class _RecentRows(Lineage):
             earlier = self._by_key[key]
             self._steps[number] += tuple(earlier[-n] for n in node._steps_back if 0 < n <= len(earlier))
             earlier.append(self._steps[number][0])
-        for _, number, key, *_ in done:
+        for time, number, key, *_ in done:
             in_frame = () if all(node._steps_back) else self._by_key[key][-node._functions.size(node._frames[key]) :]
+            if node._extent.omits_own_time:
+                in_frame = [step for step in in_frame if step.time != time]
             self.recording.count_links(node.name, len(in_frame))
             self.present = tuple(dict.fromkeys((*in_frame, *self._steps[number])))
         return has_more

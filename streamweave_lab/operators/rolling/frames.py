@@ -8,6 +8,9 @@ Of each row a frame keeps its `values`, one for each fold. There are two kinds o
   size. Nothing is subtracted, so a row that has left leaves no rounding error behind.
 - The others keep a *bag*, such as a sorted list, into which each value is put, and from which it is removed again.
 
+If a row's own time is left out (`closed="left"` or "none"), the row enters the stacks as usual. But `seen` stays that
+of the earlier rows, and the bags get its values only when a later row comes.
+
 The functions for a row are generated as source, with variables for each fold, because a loop is much slower.
 """
 
@@ -23,6 +26,7 @@ from math import isnan
 from typing import Any, NamedTuple
 
 from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.operators.rolling.extent import Extent
 from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
 from streamweave_lab.operators.windows.folds.quantiles import SortedValues
 from streamweave_lab.operators.windows.folds.several import Aggregates, compiled, identity, listed
@@ -37,8 +41,10 @@ _ADD = """
 older, newer, back = frame.older, frame.newer, frame.back
 if back is None and newer:
     return None
+{fill_bags}
 while older:
     if older[-1] >= start:
+        {note_edge_of_older}
         break
     if not most:
         return None
@@ -48,6 +54,7 @@ while older:
 else:
     if newer and newer[{width} - 1] < start:
         return None
+    {note_edge_of_newer}
 {v} = values
 ({b}) = ({own})
 if newer:
@@ -58,11 +65,32 @@ if older:
     ({a}) = ({on_top})
     ({b}) = ({merged})
 {s} = frame.seen
+{merge_earlier}
 frame.seen = seen = {seen}
 frame.back = back
 frame.place = place
 {push_own}
 return seen
+"""
+_FILL_BAGS = """
+if place != frame.place:
+    first = len(newer)
+    while first and newer[first - 1] == frame.place:
+        first -= {width}
+    for at in range(first, len(newer), {width}):
+        {put}
+    frame.place = place
+"""
+_MERGE_EARLIER = """
+if not newer:
+    ({b}) = ({on_top}) if older else ({nothing})
+elif newer[-1] == place:
+    ({b}) = ({seen_by_peer})
+else:
+    ({b}) = frame.back
+    if older:
+        ({a}) = ({on_top})
+        ({b}) = ({merged})
 """
 _TURN_OVER = """
 older, newer, moved = frame.older, frame.newer, []
@@ -100,7 +128,7 @@ class Frame:
     """
 
     seen: Values
-    """The accumulator or the bag of each fold, for all rows."""
+    """The accumulator or the bag of each fold, for the rows that count for the newest one."""
     older: list[Any]
     """The oldest row is last."""
     newer: list[Any]
@@ -118,10 +146,13 @@ class Frame:
 class FrameFunctions:
     """The generated functions that keep the frames of some folds up to date."""
 
-    def __init__(self, folds: Aggregates) -> None:
+    def __init__(self, folds: Aggregates, extent: Extent) -> None:
         self.folds = {name: _packed_mean(fold) if fold.name == "mean" else fold for name, fold in folds.items()}
         """The folds, each with a `result` that takes its member of `Frame.seen`."""
-        names: dict[str, Any] = {"column_of": column_of}
+        self.watches_edge = extent.is_edge_unstated and any(fold.name != "previous" for fold in folds.values())
+        self.has_met_edge = False
+        """With `watches_edge`: whether a frame has had a row exactly at its start."""
+        names: dict[str, Any] = {"column_of": column_of, "functions": self}
         inputs: dict[object, int] = {}  # for each different value that is read: the first fold that reads it
         merges: dict[int, str] = {}
         bags: list[int] = []
@@ -132,7 +163,8 @@ class FrameFunctions:
             value = f"x{inputs.setdefault(identity(fold.of), n)}" if _is_read_first(fold) else ""
             if merge is not None:
                 merges[n] = _MERGE_OF_MEANS.format(n=n) if fold.name == "mean" else merge_source(n, fold)
-                sources.append(_Sources(f"fold{n}.initial", _accumulator_source(n, fold, value), f"b{n}"))
+                empty = "None" if fold.name in ("min", "max") else f"fold{n}.initial"  # a checkpoint can save None
+                sources.append(_Sources(empty, _accumulator_source(n, fold, value), f"b{n}"))
             elif fold.name == "previous":  # it looks beyond the frame, so nothing is removed
                 shifted = f"(s{n}[1], v{n})" if len(fold.initial) == 2 else f"s{n}[1:] + (v{n},)"
                 sources.append(_Sources(f"fold{n}.initial", value, shifted))
@@ -140,7 +172,8 @@ class FrameFunctions:
                 bags.append(n)
                 bag = names[f"bag{n}"] = _bag_of(fold)
                 self.folds[name] = replace(fold, result=bag.result)
-                sources.append(_Sources(f"bag{n}.kind()", f"bag{n}.read(item)", f"bag{n}.put(s{n}, v{n}) or s{n}"))
+                seen = f"s{n}" if extent.omits_own_time else f"bag{n}.put(s{n}, v{n}) or s{n}"
+                sources.append(_Sources(f"bag{n}.kind()", f"bag{n}.read(item)", seen))
         self.merging = [name for n, name in enumerate(folds) if n in merges]
         """The names of the folds that merge."""
         self._width = len(bags) + len(merges) + 1
@@ -162,7 +195,14 @@ class FrameFunctions:
             "members": "members, " * self._width,
             "pop": "; ".join(["older.pop()"] * self._width),
             "remove": "; ".join(f"bag{n}.remove(frame.seen[{n}], {on_top[n]})" for n in bags),
+            "put": "; ".join(f"bag{n}.put(frame.seen[{n}], newer[at + {index}])" for index, n in enumerate(bags)),
+            "nothing": _with_commas(sources[n].empty for n in merges),
+            "seen_by_peer": _with_commas(f"s{n}" for n in merges),
+            "note_edge_of_older": self._noting_edge("older[-1] == start"),
+            "note_edge_of_newer": self._noting_edge(f"newer and newer[{self._width - 1}] == start"),
         }
+        blanks["fill_bags"] = _FILL_BAGS.format_map(blanks) if extent.omits_own_time and bags else ""
+        blanks["merge_earlier"] = _MERGE_EARLIER.format_map(blanks) if extent.omits_own_time else ""
         self.nothing_seen = compiled("", [f"return {_with_commas(each.empty for each in sources)}"], names)
         """Returns the `seen` of a new frame."""
         values = _with_commas(each.value for each in sources)
@@ -182,6 +222,9 @@ class FrameFunctions:
         """
         self.turn_over = compiled("frame, most", _TURN_OVER.format_map(blanks).splitlines(), names)
         """Moves at `most` so many rows from `newer` to `older`, if that is empty or this has begun."""
+
+    def _noting_edge(self, condition: str) -> str:
+        return f"if {condition}: functions.has_met_edge = True" if self.watches_edge else ""
 
     def size(self, frame: Frame, *, newer_only: bool = False) -> int:
         """Return how many rows a frame has."""

@@ -24,6 +24,7 @@ from streamweave_lab.operators.combining.holding import PAUSE
 from streamweave_lab.operators.combining.waiting_columns import Run
 from streamweave_lab.operators.reshaping.base import Row, row_of
 from streamweave_lab.operators.rolling.frames import Frame, Values
+from streamweave_lab.operators.rolling.min_rows import counter_name
 from streamweave_lab.operators.rolling.reading import as_objects, values_for_frames
 from streamweave_lab.operators.rolling.scans import Spans, can_scan, scanned
 
@@ -39,7 +40,7 @@ _MOST_CELLS_PER_ROW = 32
 
 def entries_of(node: Rolling, run: Run) -> list[Entry]:
     """Return rows that wait as columns in the form of those that wait as rows."""
-    values = values_for_frames(node._folds.values(), run.arrays[3:])
+    values = values_for_frames(node._frame_folds.values(), run.arrays[3:])
     return list(zip(*(each.tolist() for each in run.arrays[:3]), map(row_of, run.columns), values, strict=True))
 
 
@@ -84,7 +85,7 @@ class RollingRun:
         """Put these rows through their frames one by one, and note their results."""
         node, peers = self._node, self._peers
         functions, reach, is_by_time = node._functions, node._reach, node._is_by_time
-        add, fill = functions.add, node._row_maker.make
+        add, fill, local_start = functions.add, node._row_maker.make, node._local_start
         places: Any = repeat(0)
         have_peers: Any = repeat(False)
         if is_by_time:
@@ -93,14 +94,15 @@ class RollingRun:
         self._filled = 0
         for start in range(0, len(rows), _ROWS_AT_ONCE):
             some = rows[start : start + _ROWS_AT_ONCE]
-            read = values_for_frames(node._folds.values(), [each[some] for each in self._values])
+            read = values_for_frames(node._frame_folds.values(), [each[some] for each in self._values])
             results: list[Row] = []
             try:
                 for key, values, time, has_peer in zip(self._keys[some], read, places, have_peers, strict=False):
                     if (frame := frames.get(key)) is None:
                         frame = frames[key] = Frame(functions.nothing_seen(), [], [])
                     place = time if is_by_time else frame.place + 1
-                    while not (seen := add(frame, place - reach, place, values, _ROWS_AT_ONCE)):
+                    first = place - reach if local_start is None else local_start(place)
+                    while not (seen := add(frame, first, place, values, _ROWS_AT_ONCE)):
                         functions.turn_over(frame, _ROWS_AT_ONCE)
                         yield
                     if has_peer:
@@ -131,13 +133,16 @@ class RollingRun:
         """Return whether scans are exact, and the keys may be taken one by one: no frame will refuse a row."""
         node = self._node
         zeros = node._row_maker.snapshot() or {}  # a sum of 0 gets the type of the sum before it, of whichever key
-        for n, ((name, fold), values) in enumerate(zip(node._folds.items(), self._values, strict=True)):
+        for n, ((name, fold), values) in enumerate(zip(node._frame_folds.items(), self._values, strict=True)):
             if fold.name == "previous":
                 continue
             kind = type(values.item(0))
             if not can_scan(fold.name, values) or (name in zeros and type(zeros[name]) is not kind):
                 return False
-            kinds = {type(frame.seen[n]) for frame in frames if frame and frame.seen[n] != fold.initial}
+            kept = [frame.seen[n] for frame in frames if frame]
+            if node._extent.omits_own_time:  # then `seen` lacks the newest rows
+                kept += [frame.back[node._functions.merging.index(name)] for frame in frames if frame and frame.back]
+            kinds = {type(each) for each in kept if each != fold.initial}
             if fold.name not in ("count", "std") and not kinds <= {complex if fold.name == "mean" else kind}:
                 return False
         return node._reach < EXACT and (not node._is_by_time or abs(self._microseconds).max() < EXACT)
@@ -145,17 +150,20 @@ class RollingRun:
     def _scanning(self, rows: Array) -> Iterator[None]:
         """Find the results for the rows of one key, and bring its frame up to date."""
         node, key = self._node, self._keys[rows[0]]
-        frames, reach, steps_back = node._frames, node._reach, max(node._steps_back)
+        frames, steps_back = node._frames, max(node._steps_back)
         ends = np.arange(1, len(rows) + 1)
         if node._is_by_time:
             places = self._microseconds[rows].astype(int)
             ends = self._seconds[rows].searchsorted(self._seconds[rows], "right")
         else:
             places = ends + (frames[key].place if key in frames else 0)
+        starts = places - node._reach
+        if node._local_start is not None:  # a row that has left a frame does not come back when the clocks change
+            starts = np.maximum.accumulate(np.fromiter(map(node._local_start, places.tolist()), int, len(rows)))
         # The head goes up to the first row that needs none from before this run.
-        head = int(ends.take(max(steps_back, places.searchsorted(places[0] + reach, "right")), mode="clip"))
+        head = int(ends.take(max(steps_back, starts.searchsorted(places[0], "right")), mode="clip"))
         yield from self._adding(rows[:head], frames)
-        stacks = self._stacks(frames[key], places, head)
+        stacks = self._stacks(frames[key], places, starts, head)
         # A new frame that gets the last two stacks has all that later rows need.
         tail = stacks[:-2][stacks[:-2] < len(rows) - steps_back].max(initial=0)
         if tail - head < _FEWEST_SCANNED or len(stacks) * np.diff(stacks).max() > _MOST_CELLS_PER_ROW * len(rows):
@@ -165,22 +173,29 @@ class RollingRun:
         yield from self._adding(rows[tail:], frames_after)
         frames.update(frames_after)
         middles = stacks[:-1].repeat(np.diff(stacks))
-        spans = Spans(stacks, places.searchsorted(places[head:] - reach), middles[head:], ends[head:])
-        for (name, fold), values, n in zip(node._folds.items(), self._values, node._steps_back, strict=True):
-            results = as_objects(values[rows[head - n : -n]]) if n else scanned(fold.name, values[rows], spans)
+        if node._extent.omits_own_time:
+            ends = places.searchsorted(places)
+        spans = Spans(stacks, places.searchsorted(starts[head:]), middles[head:], ends[head:])
+        if node._functions.watches_edge and not node._functions.has_met_edge:
+            node._functions.has_met_edge = bool((places[spans.start] == starts[head:]).any())
+        values = {name: each[rows] for name, each in zip(node._frame_folds, self._values, strict=True)}
+        for (name, fold), n in zip(node._folds.items(), node._steps_back, strict=False):
+            results = as_objects(values[name][head - n : -n]) if n else scanned(fold.name, values[name], spans)
             self._results[name][rows[head:]] = results
+            if (counted := values.get(counter_name(name))) is not None:
+                self._results[name][rows[head:][scanned("count", counted, spans) < node._min_rows]] = None
             yield from PAUSE[: len(rows) // 64]
 
-    def _stacks(self, frame: Frame, places: Array, head: int) -> Array:
+    def _stacks(self, frame: Frame, places: Array, starts: Array, head: int) -> Array:
         """Return `Spans.stacks` for rows of which `head` were added to a frame; none if that still has earlier rows."""
-        functions, reach = self._node._functions, self._node._reach
+        functions = self._node._functions
         if functions.size(frame) >= head:
             return np.zeros(0, int)
-        next_start = places.searchsorted(places + reach, "right").item
-        starts = [0, head - functions.size(frame, newer_only=True)]
-        while starts[-1] < len(places):
-            starts.append(next_start(starts[-1]))
-        return np.array(starts)
+        next_stack = starts.searchsorted(places, "right").item
+        stacks = [0, head - functions.size(frame, newer_only=True)]
+        while stacks[-1] < len(places):
+            stacks.append(next_stack(stacks[-1]))
+        return np.array(stacks)
 
 
 def _new_column(name: str, results: Array) -> NewColumn:

@@ -18,13 +18,14 @@ import sys
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from datetime import tzinfo
 from heapq import heappop, heappush
 from itertools import chain, count, repeat
 from math import floor, inf
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, SupportsIndex
 
-from streamweave_lab.durations import Duration, seconds_above_zero, seconds_if_duration
+from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, HoldFullError
 from streamweave_lab.graph.batch import Batch, plain_times
 from streamweave_lab.graph.facts import Facts, Read
@@ -36,6 +37,7 @@ from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import AllNeedRows
 from streamweave_lab.graph.port import Out
+from streamweave_lab.graph.values.node_warnings import warn_once
 from streamweave_lab.operators.combining.holding import WAITING, do_in_turns, waiting_limit
 from streamweave_lab.operators.combining.sorting import SortingNode
 from streamweave_lab.operators.contents.facts import Held
@@ -45,7 +47,9 @@ from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode, keyed_state
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.reshaping.base import Row, row_of
-from streamweave_lab.operators.rolling.frames import QUICK_RESULTS, Frame, FrameFunctions, Values, column_of
+from streamweave_lab.operators.rolling.extent import Closed, Extent
+from streamweave_lab.operators.rolling.frames import Frame, FrameFunctions, Values, column_of
+from streamweave_lab.operators.rolling.min_rows import checked_min_rows, counters_of, row_maker
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.restoring import own_state, used_up
 from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
@@ -104,6 +108,17 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
     exactly 10 minutes earlier up to the row's event time, also those of the same time that arrive after it. These are
     ROWS and RANGE in SQL. If all columns are `sw.previous`, leave `over` out. A column replaces a field of its name.
 
+    - `closed` says which ends of a duration count, as in Polars. "right" leaves out the rows that are exactly `over`
+      earlier, so "7d" has 7 daily rows. "left" leaves out the row itself and all others of its time. "none" leaves out
+      both ends, and "both" neither. The default is like "both", but warns once if a row is exactly `over` earlier.
+    - `min_rows`: an aggregate is None unless so many rows of the window have a value for it. This is `min_samples` in
+      Polars. Without it, the sum and the count of no values are 0. It does not affect `sw.previous`.
+    - `zone`, such as "Europe/Berlin", makes `over` local days of 23 to 25 hours, even if it is written as "24h". A
+      window then begins at the row's time of day, but never before the window of its key's previous row.
+
+    A resume may change the number in `min_rows`, and whether the earlier end counts. Other changes to these three are
+    refused.
+
     Rows leave in the order of event time; of equal ones, the first to arrive leaves first. They wait until the frontier
     has passed the next multiple of `every` seconds. A row earlier than the last of these is late and leaves by `late`.
     Rows without event time leave at once, in the order of arrival; they need a number for `over`.
@@ -118,7 +133,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
     `expire_after` forgets a key that has had no row for that many seconds of the run's clock, unless one still waits.
     With a duration for `over` and no `sw.previous`, keys whose rows are too old to count are forgotten anyway.
 
-    Raises: GraphError if `aggregates` is not a dict of folds, or `over`, `every` or `hold` is out of range.
+    Raises: GraphError if `aggregates` is not a dict of folds, or another argument is out of range.
     """
 
     late: Out[Any]
@@ -130,6 +145,9 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
         over: int | Duration | None = None,
         *,
         key: Callable[[Any], Hashable] | Names | None = None,
+        closed: Closed | None = None,
+        min_rows: int = 0,
+        zone: str | tzinfo | None = None,
         expire_after: Duration | None = None,
         every: Duration = 1.0,
         hold: int = _HOLD,
@@ -137,11 +155,15 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
         super().__init__(name)
         if not isinstance(aggregates, Mapping):
             raise GraphError(f'{self!r} needs a name for each new column, as in {{"mean": sw.mean("temp")}}')
-        self._set_folds(checked_aggregates(self, aggregates))
-        self._layout = RowLayout(self, self._functions.folds, None, timed=False)
-        self._steps_back = [len(each.initial) - 1 if each.name == "previous" else 0 for each in aggregates.values()]
-        """For each fold: the `n` of `sw.previous`, or 0."""
-        self._set_reach(1 if over is None and all(self._steps_back) else over)
+        folds = checked_aggregates(self, aggregates)
+        needs_no_frame = all(fold.name == "previous" for fold in folds.values())
+        self._extent = Extent(self, 1 if over is None and needs_no_frame else over, closed, zone)
+        self._is_by_time, self._reach = self._extent.is_by_time, self._extent.reach
+        self._min_rows = checked_min_rows(self, min_rows, self._extent)
+        self._set_folds(folds)
+        self._layout = RowLayout(self, self._fold.parts or {}, None, timed=False)
+        self._steps_back = [len(f.initial) - 1 if f.name == "previous" else 0 for f in self._frame_folds.values()]
+        """For each fold of a frame: the `n` of `sw.previous`, or 0."""
         self._key = picker(self, "key", key)
         self._set_key_expiry(expire_after)
         self._advance_every(every, hold)
@@ -170,24 +192,12 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
             limits=lambda: [waiting_limit(self)],
         )
 
-    def _set_reach(self, over: Any) -> None:
-        """Keep `over` as `_reach`: by how many rows or microseconds the first row of a frame may be before the last."""
-        seconds = seconds_if_duration(self, "over", over)
-        self._is_by_time = seconds is not over
-        if self._is_by_time:
-            self._reach = round(seconds_above_zero(self, "over", over) * 1e6)
-        elif isinstance(over, SupportsIndex) and not isinstance(over, bool) and int(over) >= 1:
-            self._reach = int(over) - 1
-        else:
-            raise GraphError(
-                f'{self!r}: over= needs a whole number of rows, such as 20, or a duration, such as "10min", not '
-                f"{show(over, 80)}; for all rows so far, use sw.Reduce"
-            )
-
     def _set_folds(self, folds: dict[str, Fold[Any, Any]]) -> None:
         self._folds = folds
-        self._functions = FrameFunctions(folds)
-        self._fold: Fold[Any, Any] = Fold(None, self._functions.add, parts=self._functions.folds)
+        self._frame_folds = folds | counters_of(folds) if self._min_rows else folds
+        self._functions = FrameFunctions(self._frame_folds, self._extent)
+        parts = {name: self._functions.folds[name] for name in folds}
+        self._fold: Fold[Any, Any] = Fold(None, self._functions.add, parts=parts)
         """All folds as one, only to describe them."""
 
     def _bind_expressions(self, bind: Bind) -> None:
@@ -211,7 +221,10 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
         """With `expire_after`: the newest event time of each key."""
         self._most_frames = _FEW_KEYS
         """With more frames than this, the old ones are looked for."""
-        self._row_maker = self._layout.maker(copy=None, fills=QUICK_RESULTS)
+        if self._functions.watches_edge:  # each run needs its own `has_met_edge`
+            self._set_folds(self._folds)
+        self._local_start = self._extent.local_starts()
+        self._row_maker = row_maker(self._layout, self._folds, self._min_rows)
         self._row_maker.read_with(self._fold)
 
     def on_batch(self, port: str, batch: Batch) -> None:
@@ -299,6 +312,9 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
             if done:
                 self._send_rows(done)
             yield from repeat(None, 1 + self._rows_at_once // 32)  # the engine looks at the clock only every few yields
+        if self._functions.has_met_edge:
+            self._functions.has_met_edge = False
+            warn_once("data.on_edge", self._extent.edge_warning())
         if not has_more and self._is_by_time and len(self._frames) > self._most_frames and not any(self._steps_back):
             yield from self._forgetting_old_frames()
 
@@ -309,7 +325,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
         """
         frames, in_line, overtaken, added = self._frames, self._in_line, self._overtaken, self._added
         add, fill, is_by_time, reach = self._functions.add, self._row_maker.make, self._is_by_time, self._reach
-        touch, most = self._key_table.toucher(), self._rows_at_once
+        touch, most, local_start = self._key_table.toucher(), self._rows_at_once, self._local_start
         for _ in repeat(None, most):
             if added and not (is_by_time and self._next_time() == added[0][0][0]):  # no further peer follows
                 entry, seen = added.popleft()
@@ -331,9 +347,10 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
                     touch(key)
                 try:
                     place = floor(time * 1e6 + 0.5) if is_by_time else frame.place + 1
-                    if not (seen := add(frame, place - reach, place, values, most)):
+                    start = place - reach if local_start is None else local_start(place)
+                    if not (seen := add(frame, start, place, values, most)):
                         self._functions.turn_over(frame, most)
-                        seen = add(frame, place - reach, place, values, most)
+                        seen = add(frame, start, place, values, most)
                 except item_failure() as error:
                     if not self._stops_for(entry, error):
                         continue
@@ -382,7 +399,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
 
     def _forgetting_old_frames(self) -> Iterator[None]:
         """Forget the frames that no later row can reach. This is done whenever their number has doubled."""
-        start = self._reached * 1e6 - self._reach - 1
+        start = self._reached * 1e6 - self._extent.longest_reach - 1
         for key in list(self._frames):
             if self._frames[key].place < start:
                 self._key_table.remove(key)
@@ -426,7 +443,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
     def _hold_columns(self, waiting: WaitingColumns, columns: Any, times: Any) -> None:
         from streamweave_lab.operators.rolling.reading import read_columns  # it imports NumPy
 
-        keys, *values = read_columns(self._key, self._folds.values(), columns)
+        keys, *values = read_columns(self._key, self._frame_folds.values(), columns)
         waiting.add(columns, times, self._arrived + 1, (keys, *values))
         self._arrived += len(columns)
         if self._key_expiry:
@@ -454,14 +471,15 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
         """Return the arguments that give the saved rows their meaning; none while there are no rows."""
         if vars(self).get("_frames") == {} and not self.holds:  # it is absent until the node is opened
             return {}
-        over = f"{self._reach / 1e6:.15g}s" if self._is_by_time else self._reach + 1
+        # The options are a part of `over`, because a resume compares only the arguments that earlier versions saved.
+        over = self._extent.described() + (" with min_rows=" if self._min_rows else "")
         steps_back = [n for n in self._steps_back if n]
         return {
             "aggregates": self._fold,
             "over": over,
             "key": self._key,
             "sw.previous's n": steps_back or None,
-            "folds that merge": self._functions.merging,
+            "folds that merge": [name for name in self._functions.merging if name in self._folds],
         }
 
     def key_for(self, port: str) -> Callable[[Any], Any] | None:
@@ -512,7 +530,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
 
     def _describe_stored(self, stored: Frame) -> Held:
         """Describe a frame by the aggregates of its newest row, for users who inspect the state."""
-        return so_far(self._fold, stored.seen)._replace(items=self._functions.size(stored))
+        return so_far(self._fold, stored.seen[: len(self._folds)])._replace(items=self._functions.size(stored))
 
     def _waits_without_key(self) -> int:
         return self.holds

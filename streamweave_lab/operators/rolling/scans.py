@@ -49,7 +49,7 @@ def scanned(name: str, values: Array, spans: Spans) -> Array:
         return counts
     with np.errstate(invalid="ignore", divide="ignore"):  # for frames without values
         numbers = _Scan(values[is_present], spans).result(name) if is_present.any() else np.zeros(len(counts))
-    results = numbers.astype(float if name in ("mean", "std") else values.dtype).astype(object)
+        results = numbers.astype(float if name in ("mean", "std") else values.dtype).astype(object)
     results[counts < {"sum": 0, "std": 2}.get(name, 1)] = None
     return results
 

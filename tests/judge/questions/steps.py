@@ -79,7 +79,8 @@ def roll(question: Question) -> None:
         over, frame = f"over={rows}", f"{order} ROWS {rows - 1} PRECEDING"
     else:
         seconds = draw_seconds(question)
-        over, frame = f"over='{seconds}s'", f"{key.partition} ORDER BY _t RANGE {micros(seconds)} PRECEDING"
+        over = f"over='{seconds}s', closed='both'"
+        frame = f"{key.partition} ORDER BY _t RANGE {micros(seconds)} PRECEDING"
     question.step("Rolling", in_python(aggregates), over, key.option)
     added = ", ".join(in_sql(aggregates, f"OVER ({frame})")).replace("{order}", f"OVER ({order})")
     question.query(f"SELECT *, {added} FROM {question.last}")
