@@ -31,7 +31,7 @@ from streamweave_lab.operators.combining.holding import HoldingNode, check_at_le
 from streamweave_lab.operators.contents.facts import Fact, Held, Parts
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.operators.keyed.expiry import keyed_state
+from streamweave_lab.operators.keyed.expiry import ExpireBy, keyed_state
 from streamweave_lab.operators.keyed.on_columns.node import KeyedOnColumns
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.exact_time import plus
@@ -198,6 +198,7 @@ class Deduplicate(Step[T, T], KeyedOnColumns, HoldingNode):
     every key is remembered forever, and items need no event times.
 
     `expire_after` forgets a key that has had no item for that many seconds of the run's clock.
+    With `expire_by="event_time"` they are seconds of event time. Unlike with `within`, a duplicate counts too.
 
     An item leaves by `error` if `key` raises, if it needs an event time and has none, or if its key is new while `hold`
     keys are remembered.
@@ -215,6 +216,7 @@ class Deduplicate(Step[T, T], KeyedOnColumns, HoldingNode):
         *,
         hold: int = 1_000_000,
         expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
     ) -> None:
         super().__init__(name)
         self._key = picker(self, "key", key, needed=True)
@@ -225,7 +227,7 @@ class Deduplicate(Step[T, T], KeyedOnColumns, HoldingNode):
         if self._forever:
             self.window_granularity = None  # it needs no watermarks at exact times
         self._within = within
-        self._set_key_expiry(expire_after)
+        self._set_key_expiry(expire_after, expire_by)
 
     def __streamweave_facts__(self) -> Facts:
         return Facts(
@@ -248,7 +250,7 @@ class Deduplicate(Step[T, T], KeyedOnColumns, HoldingNode):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Send the items that are not duplicates."""
-        key_of = self._touching_keys(self._key)  # it also notes each key as in use, for `expire_after`
+        key_of = self._key if self._event_expiry else self._touching_keys(self._key)
         self._key_table.still_touched()  # `_is_new` does not check how many keys it has noted
         out = [(item, time) for item, time in self._on_time(batch) if self._is_new(key_of, item, time)]
         times = [time for _, time in out] if batch.times else None
@@ -259,6 +261,10 @@ class Deduplicate(Step[T, T], KeyedOnColumns, HoldingNode):
         last_sent = self._last
         try:
             key = key_of(item)
+            if self._event_expiry:
+                self._event_expiry.use(key, time)
+                if len(last_sent) >= self._hold:
+                    self._event_expiry.make_room()
             if key in last_sent:
                 if self._forever or time is None or time < plus(last_sent[key], self._within):
                     return False

@@ -67,9 +67,12 @@ def test_every_option_of_a_size_changes_the_results_or_the_size_is_refused(node,
 def test_every_option_of_a_window_changes_the_results_or_is_refused(size, option):
     make, times = NODES["Window of panes"], [*TIMES, 30_000, 5]
     values = {"key": lambda n: n % 1000, "allowed_lateness": 36_000, "early": 100, "final": True, "empty_for": 7200}
+    values |= {"expire_after": 60, "expire_by": "event_time"}
     given = {option: values[option]}
-    needed = {"allowed_lateness": 36_000} if option == "final" else {}
-    if size in {"allowed_lateness": USUAL[3:], "final": USUAL[3:], "empty_for": USUAL[2:]}.get(option, ()):
+    needed = {"final": {"allowed_lateness": 36_000}, "expire_by": {"expire_after": 60}}.get(option, {})
+    refusing = {"allowed_lateness": USUAL[3:], "final": USUAL[3:], "empty_for": USUAL[2:]}
+    refusing |= dict.fromkeys(("expire_after", "expire_by"), (*USUAL[:3], *USUAL[4:]))
+    if size in refusing.get(option, ()):
         with pytest.raises(GraphError, match="|".join([option, *needed])):
             make(size, **given, **needed)
     else:

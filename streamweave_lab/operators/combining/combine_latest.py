@@ -39,7 +39,7 @@ from streamweave_lab.operators.combining.matching.keys import KeyArgument, compa
 from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.contents.facts import Held, Item, Parts
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.operators.keyed.expiry import ExpiringNode, keyed_state
+from streamweave_lab.operators.keyed.expiry import ExpireBy, ExpiringNode, keyed_state
 from streamweave_lab.operators.keyed.running_results import SendsRunningResults
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import returns_copy
@@ -60,8 +60,8 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, SendsRunningResults,
 
     A tuple has the event time of the item that caused it. With `key` each key has its own latest items; give one
     function or name, or a dictionary with one for each input. `expire_after` forgets a key that has had no item for
-    that many seconds of the run's clock. Keys match as in an `IntervalJoin`, so a missing key gives no tuple.
-    As in other joins, a key that all inputs share may be given as `on`.
+    that many seconds of the run's clock, or with `expire_by="event_time"` of event time. Keys match as in an
+    `IntervalJoin`, so a missing key gives no tuple. A key that all inputs share may also be given as `on`.
 
     Items are used as they arrive, so the results depend on which input is faster. With `in_order=True` they are first
     sorted by event time, as by a `Merge` with the same `every` and `hold`, and late ones leave by `late`. Items with
@@ -91,6 +91,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, SendsRunningResults,
         on: _Key | None = None,
         in_order: bool = False,
         expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
         final: Literal[False] | None = None,
         every: Duration = 1.0,
         hold: int = 1_000_000,
@@ -105,6 +106,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, SendsRunningResults,
         on: _Key | None = None,
         in_order: bool = False,
         expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
         final: Literal[False] | None = None,
         every: Duration = 1.0,
         hold: int = 1_000_000,
@@ -118,6 +120,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, SendsRunningResults,
         on: _Key | None = None,
         in_order: bool = False,
         expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
         final: Literal[False] | None = None,
         every: Duration = 1.0,
         hold: int = 1_000_000,
@@ -136,7 +139,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, SendsRunningResults,
             raise GraphError(f"{self!r}: key must have one function for each of {', '.join(inputs)}")
         self._keys = {port: picker(self, "key", pick, needed=key is not None) for port, pick in self._keys.items()}
         self._advance_every(every, hold)  # checks and keeps both
-        self._set_key_expiry(expire_after)
+        self._set_key_expiry(expire_after, expire_by)
         self._set_final(final)
         if not in_order:
             self.window_granularity = None  # it needs no watermarks at exact times
@@ -202,6 +205,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, SendsRunningResults,
         """Use the items that the frontier has passed."""
         if self._in_order:
             self._catch_up(frontier)
+        self._expire_keys(frontier)
 
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier; with `in_order` the last multiple of `every` that it has passed."""
@@ -285,6 +289,10 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, SendsRunningResults,
         """Keep an item as the latest of its input and key, and send the combination if every input has one."""
         try:
             key = self._join_keys.of(port, item)
+            if self._idle_key_seconds:
+                self._use_key(key, time)
+                if self._event_expiry and self._in_order and len(self._latest) >= self._hold:
+                    self._event_expiry.make_room(time)
             if key not in self._latest and len(self._latest) >= self._hold:
                 raise HoldFullError(self.name, self._hold, "keys", _FEWER_KEYS)
         except item_failure() as error:
@@ -293,8 +301,6 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, SendsRunningResults,
             return
         latest = {**self._latest.get(key, {}), port: item}
         self._key_table.set(key, latest)  # this sets `_latest[key]`, and notes the change for checkpoints
-        if self._key_expiry:
-            self._key_expiry.touch(key)
         if len(latest) == len(self._ports):
             items, times = self._emitted.setdefault("out", ([], []))  # the buffer that the engine sends as a batch
             combined = tuple(map(latest.get, self._ports))

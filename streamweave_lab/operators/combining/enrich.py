@@ -43,9 +43,10 @@ from streamweave_lab.operators.combining.matching.flat_rows import fields_of_all
 from streamweave_lab.operators.combining.matching.keys import rekeyed
 from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.contents.facts import Held, Item
+from streamweave_lab.operators.contents.slices import chunks_of
 from streamweave_lab.operators.function_base import check_value
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.operators.keyed.expiry import ExpiringNode, keyed_state
+from streamweave_lab.operators.keyed.expiry import ExpireBy, ExpiringNode, keyed_state
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.exact_time import plus
 from streamweave_lab.operators.windows.late_rule import report_partly_late
@@ -83,14 +84,15 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
     which input is faster. Keys match as in an `IntervalJoin`, so an item whose key is missing has no row.
 
     If there is no row for an item, `otherwise(item)` is sent. Without that function the item leaves by `error`, with an
-    UnmatchedError. The last row of every key is kept. `expire_after` forgets a row that was neither replaced nor
-    used for that many seconds of the run's clock.
+    UnmatchedError. The last row of every key is kept, with `within` only while it can match. `expire_after` forgets a
+    row that was neither replaced nor used for that many seconds of the run's clock, or with `expire_by="event_time"`
+    of event time.
 
     By event time, the node advances only when the frontier passes a multiple of `every` seconds, and an item earlier
     than the last of these is late and leaves by `late`. A late row is still used for the items that wait and for later
-    ones. It counts as partly late if an item that was sent should have had it. If its key has a newer row, it leaves by
-    `late` instead. An item or row leaves by `error` if a function raises on it, or if it arrives while `hold` of them
-    wait.
+    ones. It counts as partly late if an item that was sent should have had it. If its key has a newer row, or if it is
+    more than `within` late, it leaves by `late` instead. An item or row leaves by `error` if a function raises on it,
+    or if it arrives while `hold` of them wait.
 
     The run warns about partly late rows. They are common if the table is sorted by key. Sort the table by time instead,
     or give its source the `lag` that `run.lateness()` recommends.
@@ -120,6 +122,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         every: Duration = 1.0,
         hold: int = 1_000_000,
         expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
         flat: bool = False,
     ) -> None:
         super().__init__(name)
@@ -149,7 +152,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         self._how = how
         self._otherwise = otherwise
         self._as_of = as_of
-        self._set_key_expiry(expire_after)
+        self._set_key_expiry(expire_after, expire_by)
         self._within = math.inf if within is None else within
 
     def __streamweave_facts__(self) -> Facts:
@@ -169,7 +172,9 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             equal_times_matter=("table",),
             waits_for="frontier",
             sends_held=True,
-            state=keyed_state(self),
+            state=keyed_state(self, gathers=False, within=2 * self._within)
+            if self._within < math.inf
+            else keyed_state(self),
             limits=lambda: [waiting_limit(self)] if self._as_of else [],
             tally=lambda _, sent: (sent - self._filled_in + self._missed, sent - self._filled_in),
         )
@@ -193,6 +198,8 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
 
         `until(key)` reads it: minus infinity if never. With `as_of=False`, only keys without a row are noted.
         """
+        self._forgotten_at = -math.inf
+        """With `within`: the event time at which the node last looked for rows that cannot match."""
         self._has_warned_of_table = False
         self._combine: Any = self._flat_rows.row if self._flat_rows else self._how
         """Makes the result of an item and its row. `_flat_rows` is None unless `flat=True`."""
@@ -235,7 +242,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         self._number = number
 
     def _use_late_rows(self, batch: Batch) -> Batch:
-        """Use the late rows whose key has no newer one, reject those without a time, and return the rest."""
+        """Use the late rows that an item may still get, reject those without a time, and return the rest."""
         has_times = batch.times is not None and None not in batch.times
         if has_times and min(batch.times or (), default=math.inf) >= self._reached:
             return batch
@@ -245,7 +252,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             if time is None:
                 self._reject(row, NoEventTimeError(self.name, _USE_LOOKUP))
                 continue
-            is_handled = time < self._reached and self._use_late_row(row, time, missed)
+            is_handled = self._oldest_match() <= time < self._reached and self._use_late_row(row, time, missed)
             if not is_handled:
                 remaining.append((row, time))
         report_partly_late(self, [row for row, _ in missed], [time for _, time in missed])
@@ -260,7 +267,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             key = self._join_keys.of("table", row)
             if key in self._current and self._current[key][0] > time:
                 return False
-            self._keep_row(key, (time, row))
+            self._keep_row(key, (time, row), self._reached)
             if self._answered.until(key) >= time:
                 missed.append((row, time))
         except item_failure() as error:
@@ -271,11 +278,28 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         """Process the items and rows that wait before the event time `reached`, if there are any."""
         if any(waiting and waiting[0][0] < reached for waiting in (self._items, self._rows)):
             do_in_turns(self, self._sending(reached))
+        if reached - self._forgotten_at > self._within:  # so each row is looked at about twice
+            self._forgotten_at = reached
+            do_in_turns(self, self._forgetting_old_rows())
+
+    def _oldest_match(self) -> float:
+        """Return the event time of the oldest row that an item may still get."""
+        next_item_at = min(self._reached, self._items[0][0]) if self._items else self._reached
+        return plus(next_item_at, -self._within) if self._within < math.inf else -math.inf
+
+    def _forgetting_old_rows(self) -> Iterator[None]:
+        oldest, current = self._oldest_match(), self._current
+        for keys in chunks_of(list(current), _ITEMS_PER_TURN):
+            for key in keys:
+                if current[key][0] < oldest:
+                    self._key_table.remove(key)
+            yield
 
     def _sending(self, reached: float) -> Iterator[None]:
         """Send the results of the items before `reached`, some at a time."""
         items, rows, within = self._items, self._rows, self._within
         find_row = self._row_finder()
+        expiry = self._event_expiry
         lookup_times = self._answered.times
         stopper = stopper_of(self)
         while items and items[0][0] < reached and not stopper.has_stopped:
@@ -288,6 +312,8 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
                 time, number, key, item = heappop(items)
                 if rows and rows[0][0] <= time:
                     self._use_rows_until(time)
+                if expiry:
+                    expiry.use(key, time)
                 timed_row = find_row(key)
                 lookup_times[key] = time
                 try:
@@ -315,7 +341,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         rows = self._rows
         while rows and rows[0][0] <= time:
             row_time, _, key, row = heappop(rows)
-            self._keep_row(key, (row_time, row))
+            self._keep_row(key, (row_time, row), row_time)
 
     def frontier_out(self, frontier: float) -> float:
         """Return the last multiple of `every` that the frontier has passed; with `as_of=False` the frontier itself."""
@@ -325,6 +351,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         """Send the results of the items that the frontier has passed."""
         if self._as_of:
             self._catch_up(frontier)
+        self._expire_keys(frontier)
 
     # By arrival (`as_of=False`)
 
@@ -336,7 +363,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
                 is_first_row = key not in self._current
                 if time is None and is_first_row and self._answered.until(key) > -math.inf:  # an item has missed it
                     self._warn_of_table()
-                self._keep_row(key, (-math.inf, row))
+                self._keep_row(key, (-math.inf, row), time)
             except item_failure() as error:
                 self.reject(row, error, time)
 
@@ -349,6 +376,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
     def _send_items(self, batch: Batch) -> None:
         """Combine each item with the current row of its key, and send the results."""
         find_row = self._row_finder()
+        expiry = self._event_expiry
         out = []
         sent_indexes = []
         plain_key_types = self._join_keys.plain["in"]
@@ -358,6 +386,8 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
                 key = self._key(item)
                 if type(key) not in plain_key_types:
                     key = self._join_keys.settled("in", key)
+                if expiry:
+                    expiry.use(key, batch.times[index] if batch.times else None)
                 if (timed_row := find_row(key)) is None:
                     lookup_times[key] = math.inf  # any row of this key comes too late for it
                 out.append(self._combined(item, timed_row))
@@ -376,10 +406,10 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         """Return how many items and rows wait in the heaps, for users who inspect the state."""
         return self.holds
 
-    def _keep_row(self, key: Any, timed_row: tuple[float, Any]) -> None:
+    def _keep_row(self, key: Any, timed_row: tuple[float, Any], used_at: float | None) -> None:
+        if self._idle_key_seconds:
+            self._use_key(key, used_at)
         self._key_table.set(key, timed_row)
-        if self._key_expiry:
-            self._key_expiry.touch(key)
 
     def _row_finder(self) -> Callable[[Any], tuple[float, Any] | None]:
         """Return the function that looks up the row of a key. A row that is found counts as used."""

@@ -8,11 +8,14 @@ An item *uses* its key at its event time. If it is behind the watermark, it does
 
 So it does not matter when watermarks come. A late item carries the one before it in its time (see `BehindTime`).
 
+When the input ends, its watermark moves to its newest event time. The keys with later deadlines stay.
+
 A snapshot is `(expired count, [(key, newest use), …], watermark)`. The third entry tells it from one by the clock.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from heapq import heappop, heappush, heapreplace
 from itertools import count
@@ -46,7 +49,7 @@ class EventExpiry:
         self._deadlines: list[tuple[float, int, Any]] = []
         """A heap with one (deadline, number, key) for each key. An outdated deadline is corrected at the top."""
         self._numbers = count()
-        self._watermark = -inf
+        self.watermark = -inf
         self._undated: list[Any] = []
         """Restored keys without an age. They count as used at the first event time that the node hears of."""
         self._next_report_at = -inf
@@ -56,24 +59,24 @@ class EventExpiry:
     def use(self, key: Any, time: float | None) -> None:
         """Forget a key if it was idle until `time`, and note its use. Raises: NoEventTimeError."""
         if type(time) is BehindTime:
-            if time.watermark > self._watermark:
-                self._watermark = time.watermark
+            if time.watermark > self.watermark:
+                self.watermark = time.watermark
             time = time.plain
         elif time is None:
             raise NoEventTimeError(self._node.name, 'or leave out expire_by="event_time"')
         if self._undated:
-            self._date_keys(max(time, self._watermark))
-        if time < self._watermark:
+            self._date_keys(max(time, self.watermark))
+        if time < self.watermark:
             self._note_late(key, time)
-            time = self._watermark
+            time = self.watermark
         used_at = self.ages.values.get(key)
         if used_at is None:
             self._add(key, time)
         elif time > used_at:
             if time - used_at > self._seconds - _ROUNDING and self.deadline_of(key) <= time:
                 self._forget(key)
-                if stopper_of(self._node).has_stopped:  # the key expires in the run that continues
-                    return
+                if stopper_of(self._node).has_stopped and self._node._keeps_idle_key(key):
+                    return  # it expires in the run that continues
             self.ages.set(key, time)
 
     def using(self, key_of: Callable[[Any], Any], times: Sequence[float] | None) -> Callable[[Any], Any]:
@@ -98,11 +101,11 @@ class EventExpiry:
 
     def expiring(self, watermark: float) -> Iterator[None]:
         """Forget the keys whose deadlines the watermark has reached, the earliest first. Yield after each."""
-        stopper = stopper_of(self._node)
-        if stopper.has_stopped or not -inf < watermark < inf:  # no time passes at the end of the input
+        if stopper_of(self._node).has_stopped or not -inf < watermark < inf:  # an infinite one is no event time
             return
         if self._undated:
             self._date_keys(watermark)
+        self.watermark = max(self.watermark, watermark)
         deadlines = self._deadlines
         while deadlines and deadlines[0][0] <= watermark:
             noted, number, key = deadlines[0]
@@ -111,24 +114,27 @@ class EventExpiry:
             elif self._forget(key):
                 heappop(deadlines)
                 self.ages.remove(key)
-            elif stopper.has_stopped:
+            elif stopper_of(self._node).has_stopped:
                 return
             else:  # the node keeps it for as many further periods as begin by the watermark
                 self.ages.set(key, plus(deadline, (watermark - deadline) // self._seconds * self._seconds))
             yield
-        self._watermark = max(self._watermark, watermark)
         if self._node.expired_keys > self._reported_count:
             self._report()
 
+    def make_room(self, time: float | None = None) -> None:
+        """Forget at once what is due by the present item's watermark, or by `time` in a node that sorts."""
+        deque(self.expiring(self.watermark if time is None else time), maxlen=0)
+
     def snapshot(self) -> Any:
         """Return how many keys have expired, when the others were last used, and the watermark."""
-        return self._node.expired_keys, self.ages, self._watermark
+        return self._node.expired_keys, self.ages, self.watermark
 
     def restore(self, state: Any, keys: Iterable[Any]) -> None:
         """Continue from a snapshot, which may be None or by the clock. `keys` are those that have state."""
         self._reported_count = self._node.expired_keys = state[0] if state else 0
         if is_by_event_time(state):
-            _, ages, self._watermark = state
+            _, ages, self.watermark = state
             for key, used_at in dict(used_up(ages)).items():
                 self._add(key, used_at)
         self._undated = [key for key in dict.fromkeys(keys) if key not in self.ages.values]
@@ -154,8 +160,8 @@ class EventExpiry:
         """Warn once of a late item whose key the watermark may have taken, or that is late by a whole period."""
         if self._has_warned:
             return
-        node, late_by = self._node, self._watermark - time
-        is_forgotten = self.deadline_of(key) <= self._watermark if key in self.ages.values else node.expired_keys > 0
+        node, late_by = self._node, self.watermark - time
+        is_forgotten = self.deadline_of(key) <= self.watermark if key in self.ages.values else node.expired_keys > 0
         if is_forgotten or late_by >= self._seconds:
             self._has_warned = True
             message = (

@@ -9,7 +9,7 @@ The base class `KeyedStepState` holds and saves the state: `_values`, `_timers`,
 key is to note that it was used, for `expire_after` or for the next checkpoint. Methods that end in -ing are generators:
 they yield after each item or timer, so that other nodes get a turn.
 
-`_values` is by the name of the PerKey and then by key, and None until the node is opened. `_key_expiry` is None
+`_values` is by the name of the PerKey and then by key, and None until the node is opened. `_key_ages` is None
 without `expire_after`. `_clock` gives the time of day. `holds` tells the engine how many items wait.
 """
 
@@ -40,6 +40,7 @@ from streamweave_lab.graph.port import I_contra, O_co, Out
 from streamweave_lab.operators.clocked.timers import TICK
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns, waiting_limit
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
+from streamweave_lab.operators.keyed.expiry import ExpireBy
 from streamweave_lab.operators.keyed.per_key import initials_in
 from streamweave_lab.operators.keyed.step_state import KeyedStepState, state_of_step
 from streamweave_lab.operators.values.exact_time import last_instant
@@ -115,6 +116,8 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
 
     `expire_after` forgets a key that has had no item for that many seconds of the run's clock. It calls
     `on_key_expired()` first. A key with a timer or a timeout is kept for another such period.
+    With `expire_by="event_time"` they are seconds of event time, and what the hook sends has the time at which they
+    were over. When the input ends, event time stops at the newest item, so the last keys do not expire.
 
     To change the saved state, increase `state_version` and define `migrate`. The state is a dict whose entry "values"
     has each `PerKey`, such as `{"clicks": {"ann": 3}}`; change only that entry. A new `PerKey` needs no migration.
@@ -138,7 +141,12 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     """With `in_order`: how many items may wait."""
 
     def __init__(
-        self, name: str, *, key: Callable[[I_contra], K] | Names, expire_after: Duration | None = None
+        self,
+        name: str,
+        *,
+        key: Callable[[I_contra], K] | Names,
+        expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
     ) -> None:
         super().__init__(name)
         self._key_of = picker(self, "key", key, needed=True)
@@ -147,7 +155,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
 
         `emit` copies them.
         """
-        self._set_key_expiry(expire_after)
+        self._set_key_expiry(expire_after, expire_by)
         if self.in_order:
             self._advance_every(self.every, self.hold)
 
@@ -307,11 +315,13 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         """The instant of the timer that is being processed; minus infinity if there is none."""
         self._newest_by_key: dict[Any, float] = {}
         """The newest event time of each key that has values or timers. Checkpoints do not save it."""
-        self._key_of_item = self._touched_key if self._key_expiry else self._key_of
+        self._key_of_item = self._touched_key if self._key_ages else self._key_of
         self._has_item_watermarks = self._outbox is not None and self._outbox.rows_behind
         """Whether event times carry the watermark before their item, as they come and as they leave."""
         self._ending = False
         """All inputs have ended, so timers that are set now would never go off."""
+        self._last_frontier = math.inf
+        """The frontier at which all inputs have ended; infinity until then."""
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Process the items and the timers between them; or hold the items back."""
@@ -352,6 +362,8 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
 
     def finished(self) -> None:
         """Process the items that still wait, and every timer that is still set."""
+        frontier = self._item_time  # the engine has set it
+        self._last_frontier = self._reached if frontier is None or frontier == math.inf else frontier
         self._in_turns("finished", self._finishing())
 
     def made_with(self) -> dict[str, object]:
@@ -370,22 +382,30 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
 
     def _touched_key(self, item: Any) -> Any:
         """Return the key of an item, and note that this key is not idle."""
-        return self._touching_keys(self._key_of)(item)
+        time = self._item_time
+        self._use_key(key := self._key_of(item), time)
+        self._item_time = time  # `on_key_expired` has had its own
+        return key
+
+    def _keeps_idle_key(self, key: Any) -> bool:
+        return key in self._timers or key in self._timeouts or stopper_of(self).has_stopped
 
     def _drop_idle_key(self, key: Any) -> bool:
-        """Expire a key unless it has a timer or timeout. Return whether values were deleted."""
-        if self._key_expiry and (key in self._timers or key in self._timeouts):
-            self._key_expiry.touch(key)
-            return False
+        """Expire a key. Return whether values were deleted."""
         if not any(key in values for values in (self._values or {}).values()):
             return False
         self._key = key
-        self._item_time = self._reached if self._reached > -math.inf else None
-        stopper = stopper_of(self)
-        if not stopper.has_stopped:
-            self._call_hook(type(self).on_key_expired, self, Timer(key, self._clock.now()))
-        if stopper.has_stopped and self._key_expiry:
-            self._key_expiry.touch(key)  # it expires in the run that continues
+        if expiry := self._event_expiry:
+            self._item_time = due = expiry.deadline_of(key)
+            if self._has_item_watermarks:
+                self._item_time = behind(due, min(last_instant(due), expiry.watermark))
+        else:
+            due = self._clock.now()
+            self._item_time = self._reached if self._reached > -math.inf else None
+        self._call_hook(type(self).on_key_expired, self, Timer(key, due))
+        if stopper_of(self).has_stopped:  # the key expires in the run that continues
+            if self._key_expiry:
+                self._key_expiry.touch(key)
             return False
         self.forget()
         return True
@@ -411,7 +431,8 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         stopper = stopper_of(self)
         remaining_times = iter(times)  # they drive the loop, because an item is taken only after its timers
         stopper.watch(batch.items, times, remaining_times)
-        timers, is_due = self._timers.numbers_by_key, self._timers.is_due
+        timers = self._timers.numbers_by_key
+        is_due = self._is_due if self._event_expiry else self._timers.is_due
         watermarks = watermarks_of(times) if self._has_item_watermarks else repeat(-math.inf)
         for time, watermark in zip(remaining_times, watermarks, strict=False):
             if watermark > self._reached:
@@ -472,8 +493,8 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         yield from self._timing_out(math.inf, self.clock.now())
 
     def _is_due(self, until: float) -> bool:
-        """Return whether a timer is due by the event time `until`, or an item waits before it."""
-        if self._waiting and self._waiting[0][0] < until:
+        """Return whether a timer is due by the event time `until`, an item waits before it, or keys may expire."""
+        if self._event_expiry or (self._waiting and self._waiting[0][0] < until):
             return True
         return self._timers.is_due(until)
 
@@ -483,8 +504,13 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         now = self._reached
         stopper = stopper_of(self)
         until = -math.inf if stopper.has_stopped else until
-        while (timer_at := self._timers.next()) < math.inf or waiting:
+        expiry = self._event_expiry
+        while (timer_at := self._timers.next()) < math.inf or waiting or expiry:
             item_at = waiting[0][0] if waiting else math.inf
+            if expiry:  # keys expire after the timers of their instant, and before its items
+                yield from expiry.expiring(min(last_instant(timer_at), item_at, until, self._last_frontier))
+                if stopper.has_stopped or min(timer_at, item_at) == math.inf:
+                    return
             # A timer comes before the items of its instant, as the end of a window does.
             if timer_at <= item_at and timer_at <= until:
                 self._dispatch_timer(now)
@@ -517,7 +543,10 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         except item_failure() as error:
             self._fail_on(item, error)
         else:
-            self._call_hook(self.on_item, item, item)
+            if not (self._event_expiry and stopper_of(self).has_stopped):
+                self._call_hook(self.on_item, item, item)
+            elif not self.in_order:  # `on_key_expired` has failed the run, so the item comes again
+                stopper_of(self).end_loop(with_present=True)
 
     def _count_disorder(self) -> None:
         """Count an item that comes after a later one of its key, and tell of the first."""

@@ -15,7 +15,7 @@ used ("touch"), so that a checkpoint can write only those. A snapshot is a dict 
 A run may have several shards, each a copy of the graph for a part of the keys. When their number changes, `_dealt`
 splits the old snapshots by key.
 
-From the base classes come `_key_expiry`, which forgets idle keys (None without `expire_after`), and `holds`, the count
+From the base classes come `_key_ages`, which forgets idle keys (None without `expire_after`), and `holds`, the count
 of items that wait in the node. `clock` is the run's clock. `_clock` is the node's clock: the time of day, except that
 it never goes back.
 """
@@ -96,8 +96,8 @@ class KeyedStepState(ExpiringNode, HoldingNode):
             "frontier": self._reached,
             "waiting": self._waiting,
         }
-        if self._key_expiry:
-            state["ages"] = self._key_expiry.snapshot()
+        if self._key_ages:
+            state["ages"] = self._key_ages.snapshot()
         return state
 
     def restore(self, state: Any) -> None:
@@ -110,8 +110,8 @@ class KeyedStepState(ExpiringNode, HoldingNode):
             )
         values = own_state({name: state["values"].get(name, {}) for name in names})
         self._keep_values(values)
-        if self._key_expiry:
-            self._key_expiry.restore(state.get("ages"), chain(*values.values()))
+        if self._key_ages:
+            self._key_ages.restore(state.get("ages"), chain(*values.values()))
         self._timers = Timers(used_up(state["timers"]))
         # Convert the timeouts to this process's clock. Each keeps the time that it had left, less the downtime.
         saved_now, saved_wall = state["clock"]
@@ -156,7 +156,7 @@ class KeyedStepState(ExpiringNode, HoldingNode):
     def _state_tables(self) -> Sequence[Table]:
         """Return all tables for a checkpoint, after telling them which keys were used."""
         self._touch_keys_used()
-        ages = (self._key_expiry.ages,) if self._key_expiry else ()
+        ages = (self._key_ages.ages,) if self._key_ages else ()
         return (*self._per_key_tables.values(), self._timers.table, self._timeouts.table, *ages)
 
     def _state_views(self) -> Iterable[StateView]:

@@ -7,6 +7,8 @@ The frontier is the event time before which no more items are expected. A result
 must not be late for the nodes after this one. So the frontier that is passed on is held back at the first item of the
 oldest open pane; a heap finds that one.
 
+With `expire_after`, the node calls `close_pane` for an idle key, also in the middle of `take`.
+
 The base class makes and sends the results. Its `fold` is the aggregate: `initial` is an empty accumulator, `step` adds
 an item, and `save` converts one for a checkpoint. With `options.early`, unfinished panes are sent now and then too. To
 "touch" a key marks it as changed for the next checkpoint, and `node.holds` counts the items in open panes.
@@ -14,6 +16,7 @@ an item, and `save` converts one for a checkpoint. With `options.early`, unfinis
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterator
 from functools import partial
 from heapq import heapify, heappop, heappush
@@ -27,6 +30,7 @@ from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.state_views import StateView
+from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.values.restoring import own_converted
@@ -45,6 +49,7 @@ _SPARE_HEAP_ENTRIES = 64
 class CountingState(WindowState):
     """Has one open pane for each key, until the pane has all its items."""
 
+    node: ExpiringNode
     dealt = staticmethod(dealing.counted_panes)  # divides saved panes anew among the shards of a cluster
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
@@ -56,6 +61,8 @@ class CountingState(WindowState):
         self._next_serial = 0
         """The serial number of the next pane. It tells a key's open pane from its earlier ones."""
         self._frontier = -inf
+        self._due: list[DuePane] = []
+        """The panes that `take` has completed and not sent yet."""
 
     def _set_panes(self, panes: dict[Any, _OpenPane]) -> None:
         save = self.fold.save
@@ -70,13 +77,13 @@ class CountingState(WindowState):
     def take(self, batch: Batch) -> None:
         """Put each item into the pane of its key, and send the panes that are complete."""
         # This is one long loop because calls of our own for each item would take half of the time.
-        key_of = touching(self._table, self.options.key)
+        key_of = touching(self._table, self.node._touching_keys(self.options.key, batch.times))
         step = self.fold.step
         panes = self._panes
         minus_inf, plus_inf = -inf, inf
         early = self.options.early
         items_per_pane = self._items_per_pane
-        due: list[DuePane] = []
+        due = self._due = []
         rejected = sent = 0
         remaining = each_item(self.node, batch.items, batch.times)
         for item, time in zip(remaining, batch.times or repeat(None), strict=False):
@@ -114,7 +121,19 @@ class CountingState(WindowState):
             if first is not None and first < self._frontier:  # this pane may have held the frontier back
                 self._release_frontier(due)
         self.node.holds += len(batch.items) - rejected - sent
+        self._due = []
         self.send(due)
+
+    def close_pane(self, key: Any) -> bool:
+        """Send the pane of a key with the items that it has. Return whether there was one."""
+        if (pane := self._panes.get(key)) is None:
+            return False
+        self._table.remove(key)
+        self._changed.pop(key, None)
+        self.node.holds -= pane[_COUNT]
+        deque(self._sending([*self._due, self._due_pane(key, *pane[_EARLIEST:])]), maxlen=0)
+        self._due.clear()
+        return True
 
     def _release_frontier(self, due: list[DuePane]) -> None:
         """Advance the frontier within the batch, now that the pane that may have held it back is complete.

@@ -9,8 +9,8 @@ when the frontier moves, `woken` for a timer, and `finished` at the end of the i
 `restore`.
 
 The mixins of the class let the rest of the package warn of a risky graph (`WarnsAboutGraph`), pass whole columns
-(`TakesColumns`), save only changed keys (`HasTables`), show open panes (`WithStateViews`), and move the state to
-another number of shards, the parallel copies of a graph (`Divisible`).
+(`TakesColumns`), and treat its state by key (`ExpiringNode`): save only changed keys, show open panes, close those of
+idle keys, and move the state to another number of shards, the parallel copies of a graph.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from operator import itemgetter
-from typing import Any, Literal, overload
+from typing import Any, Literal, cast, overload
 
 from typing_extensions import TypeVar
 
@@ -35,9 +35,11 @@ from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import Edge, I_contra, O_co, Out
-from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
-from streamweave_lab.operators.keyed.dealing import Deal, Divisible
-from streamweave_lab.operators.keyed.table import HasTables, Table
+from streamweave_lab.operators.combining.holding import do_in_turns
+from streamweave_lab.operators.contents.state_views import StateView
+from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.keyed.expiry import ExpireBy, ExpiringNode, dealt_ages
+from streamweave_lab.operators.keyed.table import Table
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import copy_state, returns_copy
 from streamweave_lab.operators.values.exact_time import last_instant
@@ -95,10 +97,10 @@ _STATE_CLASSES: dict[type, type[WindowState]] = {
 _WAITS_FOR: dict[type, Literal["clock"] | None] = {ProcessingTime: "clock", Counting: None}
 """What closes the windows of the sizes that do not go by event time."""
 
-_CLOSE_BY_TIME = "use sw.Session, or sw.Batches with seconds=, which also close the windows of quiet keys"
+_CLOSE_BY_TIME = "give it expire_after=, or use sw.Session; both close the windows of quiet keys"
 
 
-class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph, HasTables, Divisible, WithStateViews):
+class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, WarnsAboutGraph):
     """Groups the items of each key into windows, and sends a result for each group.
 
         sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
@@ -145,12 +147,15 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
     window, but adds no empty windows for the past. Empty windows are sent only while event time advances, through the
     items of other keys or through `advance_when_silent`.
 
+    `expire_after` is for `Counting` windows. If a key has had no item for that many seconds of the run's clock, its
+    pane is sent with the items that it has. With `expire_by="event_time"` they are seconds of event time.
+
     An item on which `key` or the fold raises leaves by `error`, and so does one that needs an event time and has none;
     its pane stays as it was, in all aggregates. A pane whose result cannot be made leaves by `error` as a whole.
 
     Raises: GraphError if `how` is none of the above, or two columns have the same name; if `allowed_lateness` is
-    negative or not finite, or the size does not go by event time; if `early` or `empty_for` is not more than 0; or
-    if both `early` and `final=True` are given.
+    negative or not finite, or the size does not go by event time; if `early` or `empty_for` is not more than 0;
+    if both `early` and `final=True` are given; or if another size than `Counting` has `expire_after`.
     """
 
     cut_short_at_end = True  # tells the engine that the end of the input sends incomplete results
@@ -172,6 +177,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         early: Duration | None = None,
         final: bool | None = None,
         empty_for: Duration | None = None,
+        expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
     ) -> None: ...
     @overload
     def __init__(
@@ -185,6 +192,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         early: Duration | None = None,
         final: bool | None = None,
         empty_for: Duration | None = None,
+        expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
     ) -> None: ...
     @overload
     def __init__(
@@ -198,6 +207,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         early: Duration | None = None,
         final: bool | None = None,
         empty_for: Duration | None = None,
+        expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
     ) -> None: ...
     @overload
     def __init__(
@@ -211,6 +222,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         early: Duration | None = None,
         final: bool | None = None,
         empty_for: Duration | None = None,
+        expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
     ) -> None: ...
     @overload
     def __init__(
@@ -224,6 +237,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         early: Duration | None = None,
         final: bool | None = None,
         empty_for: Duration | None = None,
+        expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
     ) -> None: ...
     @overload
     def __init__(
@@ -237,6 +252,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         early: Duration | None = None,
         final: bool | None = None,
         empty_for: Duration | None = None,
+        expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
     ) -> None: ...
     @overload
     def __init__(
@@ -250,6 +267,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         early: Duration | None = None,
         final: bool | None = None,
         empty_for: Duration | None = None,
+        expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
     ) -> None: ...
     def __init__(
         self,
@@ -262,6 +281,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         early: Duration | None = None,
         final: bool | None = None,
         empty_for: Duration | None = None,
+        expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
     ) -> None:
         super().__init__(name)
         how = checked_how(self, how)
@@ -274,6 +295,9 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         allowed_lateness = checked_lateness(self, size, allowed_lateness)
         early = checked_early(self, early, final)
         empty_for = checked_empty_for(self, size, empty_for)
+        if expire_after is not None and not isinstance(size, Counting):
+            raise GraphError(f"{self!r}: {size!r} closes its windows by itself; leave out expire_after=")
+        self._set_key_expiry(expire_after, expire_by)
         self._is_sliced = isinstance(size, Sliding) and merges_slices(how)
         """Whether an item goes only into one short slice of time. Sliding windows are then merged from the slices."""
         # With slices, only the number of results grows with the overlap, so much more of it is affordable.
@@ -332,8 +356,10 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
             state=State(
                 lambda: self._state.entry_count(),
                 "pane" if isinstance(self._size, Tumbling | Sliding) else "key",
-                _CLOSE_BY_TIME if isinstance(self._size, Counting) and self._key else None,
-                self._size.seconds if isinstance(self._size, Tumbling | Sliding) else 0.0,
+                _CLOSE_BY_TIME
+                if isinstance(self._size, Counting) and self._key and not self._idle_key_seconds
+                else None,
+                self._size.seconds if isinstance(self._size, Tumbling | Sliding) else self._idle_key_seconds or 0.0,
             ),
         )
 
@@ -344,6 +370,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
 
     def opened(self) -> None:
         """Start without windows."""
+        super().opened()
         self._saved_size = repr(self._size)
         """The size as text for snapshots. After a resume it keeps the spelling of the checkpoint."""
         self._resumed = False
@@ -451,6 +478,11 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         self._state.advance(frontier)
         if self._order_check:
             self._order_check.advance(frontier)
+        if self._event_expiry:  # not by `frontier_out`, which the panes of idle keys hold back
+            do_in_turns(self, self._event_expiry.expiring(frontier))
+
+    def _drop_idle_key(self, key: Any) -> bool:
+        return cast(CountingState, self._state).close_pane(key)
 
     def finished(self) -> None:
         """Send every pane that was not sent yet."""
@@ -476,6 +508,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         if self._early_at is not None and now >= self._early_at:
             self._early_at = None
             self._state.send_early()
+        super().woken(now)
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the open windows their meaning; none while there are no windows.
@@ -503,7 +536,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
 
     def _state_tables(self) -> Sequence[Table]:
         memory = self._state.key_memory  # about keys without panes: their closed sessions, or what `empty_for` needs
-        return self._state.tables() if memory is None else [*self._state.tables(), memory.table]
+        tables = self._state.tables() if memory is None else [*self._state.tables(), memory.table]
+        return [*tables, self._key_ages.ages] if self._key_ages else tables
 
     def key_for(self, port: str) -> Callable[[Any], Any] | None:
         """Return the function that gives the key of an item."""
@@ -515,7 +549,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         rows = {"rows": self._state.row_maker.snapshot()} if self._state.row_maker else {}
         memory = self._state.key_memory.snapshot() if self._state.key_memory else {}
         unsent = {"unsent": self._state.unsent} if self._state.unsent else {}
-        return {"size": self._saved_size, "open": self._state.snapshot(), **rows, **memory, **unsent}
+        ages = {"ages": self._key_ages.snapshot()} if self._key_ages else {}
+        return {"size": self._saved_size, "open": self._state.snapshot(), **rows, **memory, **unsent, **ages}
 
     def restore(self, state: Any) -> None:
         """Continue with these windows. Raises: StateError if they had another size."""
@@ -530,6 +565,9 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
             self._state.row_maker.restore(state.get("rows"))
         if self._state.key_memory:
             self._state.key_memory.restore(state)
+        if self._key_ages:
+            (panes,) = self._state.tables()
+            self._key_ages.restore(state.get("ages"), panes.values)
         self._resumed = True
         if "unsent" in state:
             self._state.unsent = copy_state(state["unsent"])
@@ -551,6 +589,9 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         for shard, panes in deal.lists([state.get("unsent", ()) for state in states], key_of=itemgetter(0)).items():
             if panes:
                 memory[shard] = {**memory[shard], "unsent": panes}
+        if all("ages" in state for state in states):
+            ages = dealt_ages([state["ages"] for state in states], deal)
+            memory = {shard: {**memory[shard], "ages": ages[shard]} for shard in deal.shards}
         return {shard: {"size": size, "open": own, **rows, **memory[shard]} for shard, own in open_by_shard.items()}
 
     def _set_early_wakeup(self) -> None:
