@@ -184,6 +184,8 @@ class Execution:
         """The state that an earlier run has handed over in memory. A failed run may have to go back to it."""
         self.kept: Kept | None = None
         """The state that this run has kept for a resume, once it has failed."""
+        self.must_end_now = False
+        """Whether a stop, a time limit or an interrupt has come, so that a failed run waits for no more answers."""
         self._end_as_failed: Callable[[Kept | None], None] | None = None
         """Set from a failure until the end, while the state is being kept."""
         self._has_finished = False
@@ -251,6 +253,10 @@ class Execution:
             open_nodes(self.core, self.config, {})
         else:
             open_nodes(self.core, self.config, self.resume_from.kept)  # the saved snapshots, by node
+        if (resume := self.resume_from) is not None:
+            for name, runner in self.core.by_name.items():
+                marks = resume.kept[name].marks if name in resume.kept else {}
+                runner.take_over_results(marks, resume.later_results.get(name))
         if self.checkpointer is not None:
             self.checkpointer.prepare()
 
@@ -434,6 +440,7 @@ class Execution:
             end(None)
             return
         self._end_as_failed = end
+        self.must_end_now = issubclass(type(error), KeyboardInterrupt)
         if not core.halted:  # the failure is not one of a node's work
             core.fail(node, error)
         self.keeps_work(self, end)
@@ -474,6 +481,7 @@ class Execution:
         `describe` adds the event that says how the run ended. The state changes after the losses are counted, so an
         ended run always shows what it dropped. The run ends even if `describe` or a callback of `on_end` fails.
         """
+        self.must_end_now = True
         if self._is_ending_or_over:
             return
         self._has_entered_end = True
@@ -482,8 +490,13 @@ class Execution:
         self._announce_end(state, describe)
 
     @property
+    def is_failing(self) -> bool:
+        """Whether the run has failed, and is still keeping its work."""
+        return self._end_as_failed is not None
+
+    @property
     def _is_ending_or_over(self) -> bool:
-        return self._has_entered_end or self.lifecycle.over or self._end_as_failed is not None
+        return self._has_entered_end or self.lifecycle.over or self.is_failing
 
     def _halt(self) -> None:
         """Give no node another turn, and drop the items that are left."""

@@ -9,8 +9,8 @@ windows for a later run. A *barrier* is a mark that carries a checkpoint or a ne
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar, Literal, Protocol
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, ClassVar, Literal, Protocol
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.reports import Drained
@@ -62,6 +62,8 @@ class Resume:
     """The wall time of the checkpoint."""
     carried: Carried | None = None
     """The configuration with the values that the earlier run was given while it ran. None for a shard."""
+    later_results: Mapping[str, list[Any]] = field(default_factory=dict)
+    """By Call: the results that the earlier run had got after this state, if the run goes back from there."""
 
     def with_settings(self, line: str) -> str:
         """Return a line about this resume, with the settings that it keeps or cannot keep."""

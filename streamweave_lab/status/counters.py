@@ -61,6 +61,19 @@ DECLARED = (
         "failed_attempts",
         "Calls of a Call or Retry that failed, whether or not they were tried again.",
     ),
+    NodeCounter(
+        "reused_results",
+        "{things} reused",
+        "result",
+        "reused_results",
+        "Items for which a Call used the kept result of an earlier run.",
+    ),
+    NodeCounter(
+        "repeated_calls",
+        "{things} called again",
+        metric="repeated_calls",
+        help="Items that a Call called again after a resume, because their results could not be stored.",
+    ),
 )
 """These are None in a node whose facts do not declare them."""
 COUNTERS = (*OF_ALL_NODES, *DECLARED)

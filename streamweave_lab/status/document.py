@@ -176,6 +176,10 @@ class NodeStatus(_Document):
     """Of a KeyedStep: items that it took after a later one of their key. `in_order=True` would sort them."""
     failed_attempts: int | None = None
     """Of a Call or Retry: calls that failed, whether or not they were tried again."""
+    reused_results: int | None = None
+    """Of a Call: items that needed no call, because an earlier run had kept their results."""
+    repeated_calls: int | None = None
+    """Of a Call: items that were called again after a resume, because their results could not be stored."""
     guarantee: str | None = None
     """Of a sink: how often an item takes effect if a run resumes from a checkpoint, such as "effectively once".
     It is "at most once" or "best effort" if the sink's supervision may drop items."""

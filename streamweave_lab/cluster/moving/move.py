@@ -28,11 +28,13 @@ from streamweave_lab.cluster.moving.unread import UnreadByNode, reroute_unread
 from streamweave_lab.cluster.plan.columns_between import fields_sent
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.core.runners.calls.kept_results import Result, key_of
 from streamweave_lab.engine.core.snapshots.kept_counts import summed_counts
-from streamweave_lab.engine.core.snapshots.unread import UNREAD, items_in
+from streamweave_lab.engine.core.snapshots.unread import PASSED, RESULTS, UNREAD, is_batch_entry, items_in
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
+from streamweave_lab.grouping import grouped
 from streamweave_lab.status.shards.combined import RECEIVE, SEND
 
 _Snapshots = dict[int, dict[str, NodeSnapshot]]
@@ -72,6 +74,8 @@ def move_state(saved: SavedRun, graph: Graph, plan: SpreadPlan | None) -> SavedR
 
     for node in graph:
         _reset_inputs(snapshots, next_run, node, kept_edges, unread)
+        if node.name in moving:
+            _move_kept_results(snapshots, saved, node.name)
     if plan is not None:
         for edge in graph.edges:
             if repr(edge) not in kept_edges:
@@ -117,6 +121,22 @@ def _reset_inputs(
         marks = with_counts_renamed(marks, channel_by_edge)
         marks = with_unread(marks, entries_by_channel)
         snapshots[shard][node.name] = snapshot if marks == snapshot.marks else replace(snapshot, marks=marks)
+
+
+def _move_kept_results(snapshots: _Snapshots, saved: SavedRun, name: str) -> None:
+    """Give each result that a Call has kept to the shard that has got its item."""
+    old_marks = [each.marks for each in saved.snapshots_of(name).values() if RESULTS in each.marks]
+    results = ((Result(*each), marks[PASSED]) for marks in old_marks for each in marks[RESULTS])
+    by_key = grouped((result.key, result) for result, passed in results if result.number >= passed)
+    for by_node in snapshots.values():
+        if by_key and name in by_node:
+            marks = by_node[name].marks
+            batches = (
+                each[0] for entries in marks.get(UNREAD, {}).values() for each in entries if is_batch_entry(each)
+            )
+            keys = (key_of(item).digest for items in batches for item in items)
+            moved = [tuple(by_key[key].pop()) for key in keys if by_key.get(key)]
+            by_node[name] = replace(by_node[name], marks=marks | {PASSED: 0, RESULTS: moved})
 
 
 def _align_counts(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> None:

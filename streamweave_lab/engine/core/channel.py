@@ -317,11 +317,15 @@ class Alignment:
             self._barrier = barrier
         if not all(channel.ended or channel.held for channel in self._inputs):
             return None
-        for each in self._inputs:
-            each.held = False
         met = self._barrier
-        self._barrier = None
+        self.release()
         # If one input was suspended, the node must not finish, even if another input has really ended.
         if self.ended:
             return self._suspended or barrier
         return met
+
+    def release(self) -> None:
+        """Let all inputs be read again, because the node meets their barrier."""
+        for each in self._inputs:
+            each.held = False
+        self._barrier = None

@@ -181,6 +181,7 @@ class Turns(Protocol):
     observers: int  # how many taps, profiles and drills are under way
     epoch: int  # of the newest barrier that the sources have sent
     paused: bool
+    may_hand_over: bool  # whether its state can pass to a newer run in memory, because it has no store
     halted: bool  # whether the run has failed or was stopped
     has_kept: bool  # whether the run has failed, and its items wait for a resume
     is_whole: bool  # whether no failure has left a node in the middle of its work

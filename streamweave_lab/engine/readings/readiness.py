@@ -51,6 +51,8 @@ def _reasons_of_state(run: Execution, state: State) -> Iterator[Condition]:
         yield reason("starting", f"starting: {run.waits_to_begin}")
     elif state is State.DRAINING and run.draining is not None:
         yield reason("draining", f"draining: {run.draining.phase()}")
+    elif state is State.RUNNING and run.is_failing:
+        yield reason("failed", "failed: it waits for the calls under way, and keeps its state")
     elif state is State.RUNNING and not run.core.sources_open:
         missing = "its sinks have not begun" if run.checkpoints is None else "its first checkpoint is not written"
         yield reason("starting", f"starting: {missing} yet")

@@ -26,7 +26,7 @@ from streamweave_lab.engine.core.runners.base import NodeFailed
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.snapshots.code_marks import code_at_the_start
-from streamweave_lab.engine.core.snapshots.unread import FAILED, waiting_items
+from streamweave_lab.engine.core.snapshots.unread import FAILED, results_in, waiting_items
 from streamweave_lab.engine.execution_parts import Kept
 from streamweave_lab.engine.replacing.earlier_state import earlier_state, going_back, newest_checkpoint, read_since
 from streamweave_lab.engine.replacing.live_state import note_output_places
@@ -193,7 +193,8 @@ async def _save(run: Execution, cut: Cut) -> int | None:
             waiting_items({name: each}) == waiting_items({name: resume.kept[name]})
             for name, each in cut.snapshots.items()
         )
-        if not read_since(run) and all(waits_as_before):
+        results, results_before = (sum(map(len, results_in(each).values())) for each in (cut.snapshots, resume.kept))
+        if not read_since(run) and all(waits_as_before) and results <= results_before:
             return resume.id
     report = await cast("CheckpointScheduler", run.checkpointer).save_only(cut)
     if not report.committed:

@@ -23,6 +23,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config, lasting_values
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.checkpoints.writer import Cut
+from streamweave_lab.engine.core.snapshots.unread import results_in
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.replacing.live_state import check_sources, resume_from_memory, state_now, suspend_into
@@ -180,15 +181,17 @@ class HandOver(Replacing):
         if (left := self._handed_over.left) is None:
             return None
         cut, earlier = left.cut, left.earlier
+        results = {}
         if earlier is not None and (why := self._why_go_back(cut, earlier)):
+            results = self._unsaved_results(None) if cut is None else results_in(cut.snapshots)
             has_kept_nothing = cut is None and not earlier.cut.snapshots
             self._goes_back = "the earlier run has failed" if has_kept_nothing else f"{why}; that {earlier.repeats}"
             cut = earlier.cut
             left = left._replace(cut=cut, earlier=None)
-        if cut is None or not (cut.snapshots or (cut.config and lasting_values(cut.config))):
+        if cut is None or not (cut.snapshots or any(results.values()) or (cut.config and lasting_values(cut.config))):
             return None
         self._taken = left
-        return self._resume_from(cut)
+        return replace(self._resume_from(cut), later_results=results)
 
     def _why_go_back(self, at_failure: Cut | None, earlier: EarlierState) -> str:
         """Return why to go back to where a failed run began; "" to continue at its item. Raises: StateError."""

@@ -21,6 +21,7 @@ import re
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, wait
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from math import inf
 from typing import Any, TypeVar
@@ -148,7 +149,17 @@ class Replacing:
 
     def find_resume(self, find_in_store: Callable[[], Resume | None]) -> Resume | None:
         """Return the state that the run resumes from, once no earlier one is active. Raises: StateError."""
-        return find_in_store()
+        resume = find_in_store()
+        if resume is None or not (results := self._unsaved_results(resume.id)):
+            return resume
+        return replace(resume, later_results=results)
+
+    def _unsaved_results(self, checkpoint: int | None) -> dict[str, list[Any]]:
+        """Return the results that the earlier run's Calls have got after the state from which this run resumes."""
+        left, options = self._handed_over.results, self.checkpointing
+        if left is None or options.resume is not True:
+            return {}
+        return left.by_node if (left.store, left.checkpoint) == (repr(options.store), checkpoint) else {}
 
     def after_begin(self, run: LocalRun) -> None:
         """Warn of lost state or changed items. If `run` continues the previous run, take over that one's displays."""

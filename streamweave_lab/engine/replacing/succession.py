@@ -83,6 +83,15 @@ class Left(NamedTuple):
     """If it has kept its state at a failed item: counts that as dropped, and returns words for it."""
 
 
+class UnsavedResults(NamedTuple):
+    """The results of a run's Calls, if it has ended without saving them."""
+
+    store: str
+    checkpoint: int | None
+    """The newest one in that store."""
+    by_node: dict[str, list[Any]]
+
+
 class HandedOverState:
     """Holds what a run has left in memory, until another has begun with it or without it.
 
@@ -90,3 +99,4 @@ class HandedOverState:
     """
 
     left: Left | None = None
+    results: UnsavedResults | None = None

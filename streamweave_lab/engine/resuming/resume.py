@@ -25,6 +25,7 @@ from streamweave_lab.engine.checkpoints.writer import StoreWriter
 from streamweave_lab.engine.core.event_time.downtime import with_active_until_mark
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.made_with import check_made_with
+from streamweave_lab.engine.core.snapshots.unread import results_in
 from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.resuming.changed_config import config_differs
@@ -190,7 +191,8 @@ def _resume_before_failure(
     earlier = resume_in_place(replace(options, resume=before.id), WholeState.of_one_loop(before), graph, config)
     repeated = sum(each.position or 0 for each in newest.kept.values()) - sum(before.positions.values())
     why_back = f"{why}; that repeats {how_many(repeated, 'item')}"
-    return replace(earlier, why_back=why_back, origin=f"{earlier.origin}, because {why_back}")
+    origin = f"{earlier.origin}, because {why_back}"
+    return replace(earlier, why_back=why_back, origin=origin, later_results=results_in(newest.kept))
 
 
 def _has_later_commit(store: Store | None, graph: Graph, checkpoint: Checkpoint) -> bool:

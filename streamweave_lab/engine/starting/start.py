@@ -177,6 +177,8 @@ class StartOptions:
             execution.keeps_work = _keep_work
             for runner in run.core.runners:
                 runner.let_stop()
+        if any(runner.facts.makes_calls for runner in run.core.runners):
+            execution.before_halt(partial(_leave_unsaved_results, execution))
         self._add_recording(run)
         if run.checkpointer is not None:
             run.on_end(run.checkpointer.leave)  # releases the lease; last, because the recording needs it
@@ -216,8 +218,15 @@ class StartOptions:
 
 def _keep_work(execution: Execution, end: Callable[[Kept], None]) -> None:
     from streamweave_lab.engine.replacing.after_failure import keep_work  # most runs never fail
+    from streamweave_lab.engine.replacing.paid_calls import after_calls_under_way
 
-    keep_work(execution, end)
+    after_calls_under_way(execution, partial(keep_work, execution, end))
+
+
+def _leave_unsaved_results(execution: Execution) -> None:
+    from streamweave_lab.engine.replacing.paid_calls import leave_unsaved_results  # most runs make no calls
+
+    leave_unsaved_results(execution)
 
 
 def _leave_queue(execution: Execution, queue: QueueRunner) -> None:

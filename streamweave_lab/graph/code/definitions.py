@@ -53,9 +53,9 @@ class Definitions:
             by_node[node_name] = f"{PYTHON}:{digest((contents, references))}"
         return by_node
 
-    def fingerprint_of(self, value: object) -> str:
-        """Return a fingerprint of the code that a value holds, without code that is looked up by global names."""
-        return _joint_digest(self.reachable_from(value, follow_globals=False))
+    def fingerprint_of(self, value: object, *, follow_globals: bool = False) -> str:
+        """Return a fingerprint of the code that a value holds, by default without what it finds by global names."""
+        return _joint_digest(self.reachable_from(value, follow_globals=follow_globals))
 
     def global_lookups(self) -> list[GlobalLookup]:
         """Return the global names under which the nodes' functions find other code."""

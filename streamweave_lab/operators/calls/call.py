@@ -68,10 +68,14 @@ class Call(Step[I_contra, O_co], Attempting):
     a failed attempt has changed it. Connections and locks in it are not copied, nor is an item with over 32 MB of
     arrays or 4 MB of other data. If such a large item is seen to change, `data.item_half_done` warns.
 
-    **Checkpoints.** A checkpoint or suspend waits for the items ahead of it. If a call is not due within 5 seconds,
-    it saves those items instead. This requires that only one edge enters the node, that at most about 1,000 items wait,
-    and that they are plain data which a checkpoint can serialize. A drain or a change of settings always waits. A
-    resume repeats the calls whose results had not left the node, and forgets a Retry-After.
+    **Kept results.** A resume does not repeat a call that has succeeded, after a failure, a suspend or an edit. A kept
+    result serves one unchanged item. A run that fails waits up to 10 seconds for the calls under way. A kill repeats
+    the calls since the last checkpoint. The manual's resume reference has all cases.
+
+    **Checkpoints.** A checkpoint or suspend waits for the items ahead of it. If a call is not due within 5 seconds, it
+    saves those items and their results instead, and a suspend does so for any retry. With a store, this requires that
+    the items are plain data. A checkpoint saves about 1,000 items in this way, and a suspend 100,000. A drain or a
+    change of settings always waits. A resume forgets a Retry-After, and gives each item all its attempts again.
 
     **Monitoring and tuning.** The console counts failed attempts, says when the rate is the bottleneck, and lists the
     waiting items under State. `run.tune` changes `concurrency`, `rate`, `timeout` and the size of a `batch`.
@@ -84,6 +88,9 @@ class Call(Step[I_contra, O_co], Attempting):
 
     awaits = True
     spread = "anywhere"
+
+    _reused_results = 0
+    _repeated_calls = 0
 
     def __init__(
         self,
@@ -135,7 +142,11 @@ class Call(Step[I_contra, O_co], Attempting):
             limits_rate=self.rate is not None or bool(self._shared_rates),
             shared_limits=frozenset(rate._identity for rate in self._shared_rates),
             traits=("paced",) if self._shared_rates else (),
-            counters={"failed_attempts": lambda: self._failed_attempts},
+            counters={
+                "failed_attempts": lambda: self._failed_attempts,
+                "reused_results": lambda: self._reused_results,
+                "repeated_calls": lambda: self._repeated_calls,
+            },
         )
 
     async def work(self, item: Any) -> Any:

@@ -15,6 +15,8 @@ from streamweave_lab.graph.placement import Placement
 
 _USED = 0.98
 """The share of the rate that is used. Requests do not reach a server as evenly as they leave."""
+_LONGEST_MARGIN = 0.5
+"""The most seconds by which a window of costs is longer than the server's."""
 _CATCH_UP = 0.05
 """The share of the period by which calls may catch up."""
 _NEARLY = 0.9
@@ -37,7 +39,7 @@ class Pace:
         self.interval = self._shards / (rate * _USED)
         """The seconds from one call to the next, if it costs 1."""
         self._allowance = ceil(rate / self._shards) if period is None else rate * period
-        self._window = self._allowance * self.interval
+        self._window = min(self._allowance * self.interval, (period or inf) + _LONGEST_MARGIN)
         self._catch_up = _CATCH_UP * (period or 1.0)
         self._began: deque[tuple[float, float]] = deque()
         """The time and cost of the last calls: just enough of them to exceed the allowance."""

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import accumulate
 from threading import Lock
 from typing import Any, NamedTuple
-from weakref import WeakValueDictionary
+from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from streamweave_lab.clock import Clock
 from streamweave_lab.durations import rate_text
@@ -22,6 +22,8 @@ _TICK = 1e-6
 _SMOOTHING = 0.2
 _SHARED: WeakValueDictionary[tuple[bytes, int], Pace] = WeakValueDictionary()
 """The pace of each Rate that is in use, by its identity and the id of the clock."""
+_NEWEST: WeakKeyDictionary[Rate, Pace] = WeakKeyDictionary()
+"""Keeps a pace alive between runs, so that the next one knows what was spent."""
 _LOCK = Lock()
 """Runs that share a Rate may be in different threads."""
 
@@ -113,5 +115,5 @@ def _shared_limit(clock: Clock, rate: Rate, column: int) -> _Limit:
     has_cost = rate._cost is not None
     new = Pace(clock, rate._amount / rate._period, period=rate._period if has_cost else None)
     with _LOCK:
-        pace = _SHARED.setdefault((rate._identity, id(clock)), new)
+        pace = _NEWEST[rate] = _SHARED.setdefault((rate._identity, id(clock)), new)
     return _Limit(pace, rate._text, column if has_cost else None)

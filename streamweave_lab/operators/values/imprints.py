@@ -94,11 +94,15 @@ class Imprint:
 
     def copy(self, otherwise: Any) -> Any:
         """Return a new value like the recorded one; `otherwise` if none can be made."""
-        unpickler = _Unpickler(BytesIO(b"".join(self._chunks)))
+        unpickler = _Unpickler(BytesIO(self.as_bytes()))
         unpickler.handles = self.handles
         with suppress(Exception):  # the pickle was not kept, or a class cannot read its own
             return unpickler.load()
         return otherwise
+
+    def as_bytes(self) -> bytes:
+        """Return the record, which has the ids of `handles`; b"" if it was not kept."""
+        return b"".join(self._chunks)
 
     def write(self, chunk: Any) -> None:
         """Take the next part of the pickle. Raises: OverflowError to end the pickler's work."""

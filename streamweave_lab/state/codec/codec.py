@@ -24,7 +24,7 @@ from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.installation import VERSION, upgrade_advice
 from streamweave_lab.showing import show_error, show_text
 from streamweave_lab.state.class_names import lasting_name, today_name
-from streamweave_lab.state.codec.objects import KINDS_OF_FORMAT_2, NotStorableError, path_to
+from streamweave_lab.state.codec.objects import KINDS_OF_FORMAT_2, Code, NotStorableError, path_to
 from streamweave_lab.state.codec.values import Reader, Writer, encoder
 
 FORMAT = 3
@@ -58,6 +58,22 @@ def encode(value: Any, *, any_class: bool = False, since: int = 1) -> bytes:
     kinds_of_classes = (entry[0] for entry in writer.table)  # such as "dataclass" or "numpy"
     version = 1 if KINDS_OF_FORMAT_2.isdisjoint(kinds_of_classes) else 2
     return encoder.encode([max(version, since), writer.table, msgspec.Raw(body)])
+
+
+def encode_to_compare(value: Any) -> bytes | None:
+    """Return bytes that are the same for the same plain data in any process; None for any other value."""
+    writer = _SortingWriter(any_class=True)
+    try:
+        return encoder.encode([writer.packable(value), writer.table])
+    except (NotStorableError, RuntimeError):
+        return None
+
+
+class _SortingWriter(Writer):
+    """Sorts the members of sets, whose order differs between processes."""
+
+    def ext(self, code: int, *parts: Any) -> msgspec.msgpack.Ext:
+        return super().ext(code, *(sorted(parts, key=repr) if code in (Code.SET, Code.FROZENSET) else parts))
 
 
 def decode(data: bytes, *, classes: Iterable[type] = ()) -> Any:

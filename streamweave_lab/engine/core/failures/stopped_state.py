@@ -40,6 +40,8 @@ def snapshots_with_inputs(core: Core) -> dict[str, NodeSnapshot]:
         snapshots[runner.node.name] = snapshot = core.final_snapshots.get(runner.node.name) or capture(
             runner, is_final=True
         )
+        if runner.finished:  # its snapshot is from before the failure
+            snapshot.marks.update(runner.own_marks())
         originals = runner.originals()
         unread = grouped((edge, entry_of(with_originals(waiting, originals))) for edge, waiting in _waiting_for(runner))
         if unread:

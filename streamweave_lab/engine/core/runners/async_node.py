@@ -20,7 +20,7 @@ scheduler calls `assess` and `can_run` to decide who gets a turn. Admission, whi
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from functools import cached_property, partial
 from itertools import groupby, takewhile
@@ -58,6 +58,7 @@ class _Slot:
         "item",
         "mark",
         "original",
+        "position",
         "read_at",
         "result",
         "time",
@@ -67,6 +68,8 @@ class _Slot:
 
     channel: Channel
     """The input that has brought the item."""
+    position: int
+    """In a Call: how many items have come before it."""
     read_at: float
     """When the item was read."""
     began: float
@@ -321,9 +324,10 @@ class AsyncRunner(NodeRunner):
         return len(self.ins) == 1 and not may_have_state
 
     @property
-    def taken_behind_barrier(self) -> int:
-        """Items that were taken in after the barrier of a checkpoint, which has not passed yet."""
-        return 0 if self._before_checkpoint is None else self.ins[0].received - self._received_before
+    def taken_behind_barrier(self) -> Counter[str]:
+        """Items that were taken in after the barrier of a checkpoint, which has not passed yet, by edge."""
+        later = 0 if self._before_checkpoint is None else self.ins[0].received - self._received_before
+        return Counter({self.ins[0].name: later} if later else {})
 
     def _append_mark(self, slot: _Slot) -> None:
         """Add a watermark or barrier to `slots`."""

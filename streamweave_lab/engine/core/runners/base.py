@@ -10,6 +10,7 @@ turn. *Admission* limits how many items the sources bring in. A *drill* is a fau
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from functools import partial
@@ -398,9 +399,9 @@ class RunnerBase:
         return seconds + max(0.0, now - core.turn_began)
 
     @property
-    def taken_behind_barrier(self) -> int:
-        """Items that came after the barrier which the node is passing, and that it has taken already."""
-        return 0
+    def taken_behind_barrier(self) -> Counter[str]:
+        """Items that came after the barrier which the node is passing, and that it has taken already, by edge."""
+        return Counter()
 
     # What admission asks, to decide how many items the sources may bring in. Subclasses override these.
 

@@ -24,7 +24,7 @@ A last barrier with `suspend` ends the run but not the input: a later run contin
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import suppress
 from heapq import heappop, heappush
 from math import inf
@@ -145,6 +145,13 @@ class NodeRunner(RunnerBase):
         self.promised = marks["promised"]
         self.idle = marks["idle"]
         self.note_snapshot()
+
+    def own_marks(self) -> dict[str, Any]:
+        """A hook for subclasses: return further entries for the marks of the node's snapshot."""
+        return {}
+
+    def take_over_results(self, marks: Mapping[str, Any], later: list[Any] | None) -> None:
+        """A hook for the runner of a Call: the run resumes, and the node is open and configured."""
 
     # What it is doing
 

@@ -82,6 +82,7 @@ def with_marks(runner: NodeRunner, copied: Any, *, is_final: bool = False) -> No
         **active_until_mark(runner),  # until when it has run, if it has deadlines that wait for items
         **loss_marks(runner, copied),  # what its results lack, and what would be lost with it
         **initial_marks(runner),  # the first values with which its state began
+        **runner.own_marks(),
     }
     if unsaved := own_state_of(runner).unsaved(is_thorough=is_final or runner.finished):
         marks[UNSAVED] = unsaved

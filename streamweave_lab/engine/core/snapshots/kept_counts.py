@@ -23,14 +23,14 @@ _NUMBERS = ("errors", "late_items", "dropped", "restarts")
 
 def counts_of(runner: NodeRunner) -> dict[str, Any]:
     """Return the counters of a node at the checkpoint that it is taking."""
-    # An async node with a single input may already have taken items that belong after the checkpoint.
+    # An async node with a single port may already have taken items that belong after the checkpoint.
     later = runner.taken_behind_barrier
     gauge = runner.watcher(Gauge)
     tally = runner.watcher(Tally)
     return {
-        "in": {port: items - later for port, items in runner.items_in.items()},
+        "in": {port: items - later.total() for port, items in runner.items_in.items()},
         "out": runner.items_out.copy(),
-        "edges": {channel.name: channel.received - later for channel in runner.ins},
+        "edges": {channel.name: channel.received - later[channel.name] for channel in runner.ins},
         "dropped_by": runner.dropped_by,  # dropped items by cause
         # A kind is the name of an error's class, and the file and line that raised it.
         "error_kinds": [[*kind, count] for kind, count in runner.error_kinds.items()],

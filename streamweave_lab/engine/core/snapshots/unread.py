@@ -22,6 +22,10 @@ An entry is `[watermark]`, `[items, times]`, or `[items, times, watermarks]` if 
 """
 OWN_INPUT = ""
 """Stands for the edge of a source's own items, which it has read and not sent."""
+PASSED = "passed"
+"""The key of the number of items that have left a Call, through all resumes."""
+RESULTS = "results"
+"""The key of a list with the results that a Call has kept. `runners/calls/kept_results.py` has their form."""
 FAILED = "failed"
 """The key of a dict in the `marks` of the node at which the run has stopped.
 
@@ -72,3 +76,8 @@ def items_in(entries: Iterable[list[Any]]) -> int:
 def waiting_items(snapshots: Mapping[str, NodeSnapshot]) -> int:
     """Return how many items are on their way to these nodes."""
     return sum(items_in(entries) for each in snapshots.values() for entries in each.marks.get(UNREAD, {}).values())
+
+
+def results_in(snapshots: Mapping[str, NodeSnapshot]) -> dict[str, list[Any]]:
+    """Return the kept results of each Call among these nodes that has any."""
+    return {name: each.marks[RESULTS] for name, each in snapshots.items() if each.marks.get(RESULTS)}

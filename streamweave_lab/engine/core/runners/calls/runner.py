@@ -31,6 +31,8 @@ from streamweave_lab.showing import duration
 
 _MOST_AHEAD = 1000
 """So many further items may be in the node, so that calls go on while the first item is slow or waits for a retry."""
+_MOST_FOR_A_BARRIER = 100_000
+"""A stuck node takes in so many items beyond that, to get at a barrier that will save them."""
 _READY_SECONDS = 0.25
 """Under a rate, the items for so long are kept ready."""
 _LATELY_SECONDS = 2.0
@@ -85,6 +87,7 @@ class CallRunner(OvertakingRunner):
         self._slow_start_calls = inf
         """The most calls at once. After a Retry-After it begins at 1, or the same burst would be refused again."""
         self._last_retry = -inf
+        self._waits_long = False
         self._full_at = self._paced_until = -inf
         """When all workers last had a call, and when a free one last waited for the rate."""
         self._batch_due: float | None = None
@@ -129,14 +132,38 @@ class CallRunner(OvertakingRunner):
     @property
     def most_held(self) -> int:
         """The most items that may be in `slots`."""
+        return self._reach + _MOST_FOR_A_BARRIER
+
+    @property
+    def _reach(self) -> int:
+        """How many items get calls, counted from the first one that has not left."""
         return self.bound * self.items_in_a_call + _MOST_AHEAD
+
+    @property
+    def _is_held_up_by_retry(self) -> bool:
+        return bool(self._resting) and len(self.slots) - self._free_marks - len(self._queued) >= _MOST_AHEAD
+
+    @property
+    def is_stuck(self) -> bool:
+        """Whether an item must wait long, or a retry holds up a suspend or many results."""
+        return self._waits_long or self._is_held_up_by_retry or bool(self._resting and self.core.suspension)
 
     def room(self) -> int:
         """Return how many more items may be taken in. A stuck node takes more, to get at a barrier behind them."""
-        room = self.most_held - len(self.slots) + self._free_marks
+        room = self._reach - len(self.slots) + self._free_marks
         if not self._expects_barrier:
             room = min(room, (self.bound - len(self._begun)) * self.items_in_a_call - len(self._queued))
+        elif room <= 0 and self._is_barrier_urgent:
+            room = min(_MOST_AHEAD, room + _MOST_FOR_A_BARRIER)
         return max(0, room)
+
+    @property
+    def _is_barrier_urgent(self) -> bool:
+        """Whether the barrier that is coming suspends the run, or is a checkpoint that can save many new results."""
+        if self.core.suspension is not None:
+            return True
+        is_checkpoint_coming = self.core.awaited.snapshot and self._before_checkpoint is None
+        return is_checkpoint_coming and self._is_held_up_by_retry and self.done > self._done_when_overtaken
 
     def limited_by(self, now: float) -> str | None:
         """Return what keeps the node from making more calls, if it is not its slots. From any thread."""
@@ -191,6 +218,7 @@ class CallRunner(OvertakingRunner):
     # Beginning calls
 
     def _give_to_workers(self, slots: list[_Slot]) -> None:
+        slots = self._without_kept_results(slots)
         if self._pace is not None and self.node._shared_rates:
             slots = [slot for slot in slots if self._note_costs(self._pace, slot)]
         self._queued.extend(slots)
@@ -215,10 +243,10 @@ class CallRunner(OvertakingRunner):
         """Give the free workers the attempts that are due, and set the timer for the next one."""
         self._cancel_timer()
         core = self.core
-        self.is_stuck = self._seconds_to_wait(core.clock.now()) > _LONG_WAIT_SECONDS
-        self._keeps_originals |= self.is_stuck
+        self._waits_long = self._seconds_to_wait(core.clock.now()) > _LONG_WAIT_SECONDS
+        self._keeps_originals |= self._waits_long
         while (self._queued or self._resting) and len(self._begun) < min(self.slot_count, self._slow_start_calls):
-            if core.paused or self.is_cancelled:
+            if core.paused or core.halted or self.is_cancelled:
                 return
             now = core.clock.now()
             if core.suspension is not None and self._overtaking() is core.suspension:
@@ -226,14 +254,15 @@ class CallRunner(OvertakingRunner):
             retry_due = self._resting[0][0] if self._resting else inf
             due = max(min(retry_due, self._queued_due(now)), self._away_until)
             if due > now + _TICK:
-                self._timer = core.host.call_at(due, self._on_timer)
+                self._timer = core.host.call_at(due, self._on_timer) if due < inf else None
                 return
             retry = self._resting[0][2] if retry_due <= now + _TICK else None
             size = self.items_in_a_call if self._pace is None else self._admitted(self._pace, retry, now)
             if not size:
                 return
             attempt = heappop(self._resting)[2] if retry else self._first_attempt(size)
-            if self._keeps_originals:
+            is_noted = retry is None and self._note_items(attempt.members)
+            if is_noted or self._keeps_originals:
                 attempt.record_items()
             self._begun[attempt] = None
             super()._give_to_workers([attempt])
@@ -261,7 +290,7 @@ class CallRunner(OvertakingRunner):
 
     def _queued_due(self, now: float) -> float:
         """Return when the queued items are ready for a call. Their wait for more begins when a worker is free."""
-        if not self._queued:
+        if not self._queued or (len(self.slots) > _MOST_AHEAD and self._is_beyond_reach):
             return inf
         if len(self._queued) >= self.items_in_a_call or self._waits_for_barrier:
             self._batch_due = None
@@ -269,6 +298,17 @@ class CallRunner(OvertakingRunner):
         if self._batch_due is None:
             self._batch_due = now + self.node._wait
         return self._batch_due
+
+    @property
+    def _is_beyond_reach(self) -> bool:
+        """Whether the next item was taken in only for a barrier, and must wait until earlier results have left."""
+        return self._queued[0].position - self._passed >= self._reach
+
+    def _send_results(self) -> None:
+        was_beyond_reach = len(self.slots) > _MOST_AHEAD and bool(self._queued) and self._is_beyond_reach
+        super()._send_results()
+        if was_beyond_reach and not self.finished:
+            self._begin_calls()
 
     def _first_attempt(self, most: int) -> _Attempt:
         self._batch_due = None
@@ -304,7 +344,7 @@ class CallRunner(OvertakingRunner):
         del self._begun[attempt]
         if self.core.clock.now() + _TICK >= self._away_until:
             self._slow_start_calls += 1
-        if attempt.error is not None:
+        if attempt.error is not None and self._keeps_originals:
             self._undo_changes(attempt)
         if attempt.error is None or not self._try_later(attempt):
             self._unfinished -= len(attempt.members)
@@ -313,6 +353,8 @@ class CallRunner(OvertakingRunner):
                 slot.error = attempt.error
                 slot.done = True
                 self._costs.pop(slot, None)
+            if self._keys:
+                self._note_outcomes(attempt.members)
         self._begin_calls()
         super()._end_call(attempt)
 
