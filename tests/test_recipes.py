@@ -65,7 +65,7 @@ def disordered(fields):
 
 
 def test_no_recipe_has_more_than_15_lines():
-    assert len(RECIPES) == 10
+    assert len(RECIPES) == 13
     assert [title for title, code in RECIPES.items() if len(code.splitlines()) > 15] == []
 
 

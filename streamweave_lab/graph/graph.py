@@ -423,8 +423,9 @@ class Graph(OwnNames):
         - Their side effects happen. If they change their own state, the next run warns of that.
         - Items are copied, except for very large items and instances of ordinary classes.
         - If a function raises an error that would fail a run, the trace ends there and says so.
-        - A `Call` calls its service for one item at a time, at its `rate`, on the trace's own event loop. After 10
-          seconds of such calls the trace takes no more items, unless you pass another value for `items`.
+        - A `Call` makes one call at a time, with its `batch` and `rate`, on the trace's own event loop. The trace first
+          prints their number, or a bound, to stderr. After 10 seconds it takes no more items, unless you pass another
+          value for `items`.
         - Other async steps are refused, because they may have side effects. Replace them with a `Map` for the trace.
 
         Raises: GraphError for other async steps, and for a source that is live or is read only once, unless `inputs`

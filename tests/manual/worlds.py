@@ -12,6 +12,7 @@ import pytest
 import streamweave_lab as sw
 import streamweave_lab.examples
 from tests.manual.inputs import BAD, output_of
+from tests.systems.servers.models import answer_of_a_model, pointing_at
 from tests.systems.servers.mosquitto import Mosquitto, wait_until
 from tests.systems.servers.redis import RedisProcess
 from tests.systems.servers.web import Reply, WebSite
@@ -97,6 +98,12 @@ class Model(World):
         model = SimpleNamespace(encode=lambda texts: np.array([[len(text), 1] for text in texts]))
         library = SimpleNamespace(SentenceTransformer=lambda _: model)
         self.patch.setitem(sys.modules, "sentence_transformers", library)
+
+
+class ModelService(World):
+    def prepare(self):
+        self.replacements = pointing_at(self.enter_context(WebSite(answer_of_a_model)))
+        self.callback(lambda: self.names["client"].close())
 
 
 class Live(World):
@@ -260,6 +267,9 @@ WORLDS = {
     "explore/operators.md:6": Union,
     "explore/recipes.md:9": Labels,
     "explore/recipes.md:10": Model,
+    "explore/recipes.md:11": ModelService,
+    "explore/recipes.md:12": ModelService,
+    "explore/recipes.md:13": ModelService,
     "explore/time.md:8": Silence,
     "explore/windows.md:9": Early,
     "failures.md:1": RefusedFile,

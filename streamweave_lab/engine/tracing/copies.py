@@ -9,8 +9,6 @@ from typing import Any
 
 from streamweave_lab.engine.core.snapshots.first_values import throwaway_copy
 from streamweave_lab.engine.resuming.shadow import sink_stand_in
-from streamweave_lab.engine.tracing.calls import BlockingCalls
-from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.node import Node, Sink
@@ -32,10 +30,7 @@ def copy_of_node(node: Node, inputs: Mapping[str, Any]) -> Node:
         return _replay_for(node, inputs[node.name])
     if is_sink(node):
         return sink_stand_in(node)
-    copied = throwaway_copy(node)
-    if facts_of(node).makes_calls:
-        BlockingCalls(copied)
-    return copied
+    return throwaway_copy(node)
 
 
 def _replay_for(source: Source[Any], items: Any) -> Node:

@@ -304,11 +304,12 @@ class _RecentRows(Lineage):
         node = self.node
         first: Any = min((rows[0] for rows in (node._in_line, node._overtaken) if rows), default=(None,) * 5)
         _, number, key, _, _ = first
-        seen_before = getattr(node._frames.get(key), "seen", None)
-        if seen_before is None:  # the key is new, or has expired
-            self._by_key[key] = []
+        frame_before = node._frames.get(key)
+        seen_before = frame_before and frame_before.seen
         has_more = self._roll_some(until, done)
         frame = node._frames.get(key)
+        if frame is not frame_before:  # the key is new, or has expired
+            self._by_key[key] = []
         if frame and frame.newer and frame.seen is not seen_before:  # the first waiting row was added
             earlier = self._by_key[key]
             self._steps[number] += tuple(earlier[-n] for n in node._steps_back if 0 < n <= len(earlier))

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from functools import cache, partial
 from math import inf
 from typing import Any, cast
 
@@ -18,20 +21,25 @@ from streamweave_lab.engine.core.snapshots.outer_state import watching_trial
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.core.watchers.attach import attach_watchers
 from streamweave_lab.engine.events.item_texts import ItemTexts
-from streamweave_lab.engine.starting.calling_thread import interruptible
+from streamweave_lab.engine.readings.node_counts import read_count
+from streamweave_lab.engine.starting.calling_thread import _real_loop, interruptible, running_loop_set_aside
 from streamweave_lab.engine.starting.virtual_time import VirtualHost
+from streamweave_lab.engine.tracing.calls import RecordedCall, say
 from streamweave_lab.engine.tracing.copies import copy_of_node
+from streamweave_lab.engine.tracing.forecast import forecast
 from streamweave_lab.engine.tracing.lineage import unused_text
 from streamweave_lab.engine.tracing.refusals import MOST_ITEMS, check_traceable
 from streamweave_lab.engine.tracing.runners import Recorded, RecordedSource, with_recording
 from streamweave_lab.engine.tracing.steps import Move, Recording, Step, TraceFull
 from streamweave_lab.errors import ConfigError, RunFailedError, user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
-from streamweave_lab.graph.facts import facts_of
+from streamweave_lab.graph.facts import facts_of, has_own_code
+from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.gc_pacing import collecting_less_often
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
+from streamweave_lab.operators.sinks import Count
 from streamweave_lab.showing import how_many, printable_line
 from streamweave_lab.tracebacks.masked_cause import masked_cause
 
@@ -67,21 +75,36 @@ class TracedCore(Core):
         secrets.learn(config, graph)
         self.recording = Recording(graph.name, ItemTexts(graph.redact, secrets))
         self.causes: dict[Watermark, Move | None] = {}
-        self._most_items = most_items
-        is_timed = most_items == _USUAL_ITEMS and any(facts_of(node).makes_calls for node in nodes)
-        self._full_at = SYSTEM_CLOCK.now() + _CALLING_SECONDS if is_timed else inf
+        self.most_items = most_items
+        self.cleanup = ExitStack()
+        self.loop_for_calls = asyncio.Runner(loop_factory=_real_loop)  # one for all, so that connections stay usable
+        self.cleanup.callback(self.loop_for_calls.close)
+        self._full_at = inf
         clock = VirtualClock()
         self.timers = VirtualHost(clock)
         super().__init__(graph, nodes, clock, self.timers, 1, config)
         self.recorded = cast("list[Recorded]", self.runners)
+        self.calling = [runner for runner in self.runners if isinstance(runner, RecordedCall)]
         self.recording.sinks = [runner.node.name for runner in self.runners if runner.index in self.sinks]
 
     @property
     def is_full(self) -> bool:
         """Whether enough items have arrived."""
-        return len(self.recording.items) >= self._most_items or SYSTEM_CLOCK.now() > self._full_at
+        return len(self.recording.items) >= self.most_items or SYSTEM_CLOCK.now() > self._full_at
+
+    def announce_calls(self) -> None:
+        """Say which real calls will be made, and begin to measure their time. The nodes are open."""
+        length_of = cache(partial(_length_of, self))
+        for runner in self.calling:
+            runner.prepare_calls()
+            say(self.graph.name, forecast(self, runner, length_of))
+        if self.calling and self.most_items == _USUAL_ITEMS:
+            say(self.graph.name, f"it takes items for at most {_CALLING_SECONDS:g} s; to set a number, pass items=.")
+            self._full_at = SYSTEM_CLOCK.now() + _CALLING_SECONDS
 
     def _create_runner(self, index: int, node: Node) -> NodeRunner:
+        if facts_of(node).makes_calls:
+            return RecordedCall(self, index, node)
         return with_recording(runner_class(self, node))(self, index, node)
 
     def _plan_columns(self, nodes: Sequence[Node]) -> ColumnPlan:
@@ -115,6 +138,7 @@ def record(graph: Graph, config: Config | None, items: int, inputs: Mapping[str,
         with interruptible(), collecting_less_often(), watching_trial(nodes) as outer_state:
             core.recording.notes += [printable_line(message) for _, message in outer_state.inherited()]
             _open(core, config)
+            core.announce_calls()
             facts = _run(core)
         _end_unused_steps(core)
         _add_notes(core, facts)
@@ -126,7 +150,20 @@ def record(graph: Graph, config: Config | None, items: int, inputs: Mapping[str,
         ) from None
     finally:
         core.halt()  # closes the nodes
+        with running_loop_set_aside():
+            core.cleanup.close()
     return core.recording
+
+
+def _length_of(core: TracedCore, name: str) -> int | None:
+    """Return how many items a source has for the trace; None if only the user's code could find that out."""
+    runner = core.by_name[name]
+    drawn: Any = core.graph[name]
+    has_time_function = drawn.time is not None and named_time_of(drawn.time) is None
+    if not runner.facts.inputs() or has_own_code(drawn) or has_time_function:
+        return read_count(runner.node, "total")
+    alone = record(Graph(core.graph.name, drawn >> Count(f"{name}_count")), None, core.most_items, {})
+    return None if alone.failure else len(alone.items)
 
 
 def _open(core: TracedCore, config: Config | None) -> None:
@@ -164,6 +201,11 @@ def _run(core: TracedCore) -> list[Fact]:
 def _add_notes(core: TracedCore, facts: list[Fact]) -> None:
     """Note the failure, and all else that a reader must know."""
     recording, texts = core.recording, core.recording.texts
+    for call in core.calling:
+        if call.calls.made:
+            recording.notes.append(
+                f"{call.node.name} has really called its function {how_many(call.calls.made, 'time')}."
+            )
     for fact in facts:
         if isinstance(fact, RunFailed):
             recording.failure = printable_line(f"{fact.node} failed with {texts.error(fact.error)}")

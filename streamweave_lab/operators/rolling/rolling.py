@@ -44,7 +44,7 @@ from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.so_far import so_far
 from streamweave_lab.operators.function_base import check_key
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.operators.keyed.expiry import ExpiringNode, keyed_state
+from streamweave_lab.operators.keyed.expiry import ExpireBy, ExpiringNode, keyed_state
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.reshaping.base import Row, row_of
 from streamweave_lab.operators.rolling.extent import Closed, Extent
@@ -131,6 +131,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
     it has `merge=` and begins with a number or a tuple of numbers that changes nothing in a merge.
 
     `expire_after` forgets a key that has had no row for that many seconds of the run's clock, unless one still waits.
+    With `expire_by="event_time"` they are seconds of event time, so that a backfill forgets as a live run would.
     With a duration for `over` and no `sw.previous`, keys whose rows are too old to count are forgotten anyway.
 
     Raises: GraphError if `aggregates` is not a dict of folds, or another argument is out of range.
@@ -149,6 +150,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
         min_rows: int = 0,
         zone: str | tzinfo | None = None,
         expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
         every: Duration = 1.0,
         hold: int = _HOLD,
     ) -> None:
@@ -165,7 +167,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
         self._steps_back = [len(f.initial) - 1 if f.name == "previous" else 0 for f in self._frame_folds.values()]
         """For each fold of a frame: the `n` of `sw.previous`, or 0."""
         self._key = picker(self, "key", key)
-        self._set_key_expiry(expire_after)
+        self._set_key_expiry(expire_after, expire_by)
         self._advance_every(every, hold)
         self.judges_rows = hold >= _HOLD  # then whole batches wait for one watermark, which a small hold cannot take
         self._reads_by_name = not Rolling.__streamweave_facts__(self).functions
@@ -230,15 +232,16 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
     def on_batch(self, port: str, batch: Batch) -> None:
         """Read the items, and let them wait for the frontier if they have event times."""
         self._row_maker.learn(batch.items)
-        if batch.times is None and not self._is_by_time:
+        if batch.times is None and not self._is_by_time and not self._event_expiry:
             self._hold_back(batch.items, None)
             self._advance_to(_BEFORE_ALL_TIMES)
         else:
             self._hold_back(*self._rows_on_time(batch))
 
     def advanced(self, frontier: float) -> None:
-        """Send the rows that the frontier has passed."""
+        """Send the rows that the frontier has passed, and forget the keys that were idle until then."""
         self._catch_up(frontier)
+        self._expire_keys(frontier)
 
     def woken(self, now: float) -> None:
         """Send the rows that a failed run has left, and forget idle keys."""
@@ -326,6 +329,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
         frames, in_line, overtaken, added = self._frames, self._in_line, self._overtaken, self._added
         add, fill, is_by_time, reach = self._functions.add, self._row_maker.make, self._is_by_time, self._reach
         touch, most, local_start = self._key_table.toucher(), self._rows_at_once, self._local_start
+        expiry = self._event_expiry
         for _ in repeat(None, most):
             if added and not (is_by_time and self._next_time() == added[0][0][0]):  # no further peer follows
                 entry, seen = added.popleft()
@@ -339,6 +343,8 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
                 if time >= until:
                     in_line.appendleft(entry)
                     return False
+                if expiry is not None:
+                    expiry.use(key, time)
                 try:
                     frame = frames[key]
                 except KeyError:

@@ -166,3 +166,27 @@ def test_a_resume_that_adds_or_removes_another_option_is_refused(option, tmp_pat
 def test_a_wrong_option_is_refused_with_its_remedy(over, option, said):
     with pytest.raises(GraphError, match=said):
         sw.Rolling("r", SUM, over, **option)
+
+
+@pytest.mark.parametrize(("over", "closed"), [(500, None), ("1h", "right")])
+def test_keys_expire_by_event_time_in_runs_and_traces(over, closed):
+    rows, folds = readings(70), {"first": sw.first("id"), "before": sw.previous("id")}
+    expected, since_gap = [], {}
+    for row in sorted(rows, key=lambda row: row["at"]):
+        own = since_gap.setdefault(row["key"], [])
+        if own and row["at"] - own[-1]["at"] >= 3:
+            own.clear()
+        expected.append(row | {"first": [*own, row][0]["id"], "before": own[-1]["id"] if own else None})
+        own.append(row)
+    graph = graph_of(pl.DataFrame(rows), folds, over, closed=closed, expire_after=3, expire_by="event_time", every=5)
+    assert check_logic(graph["r"], rows, times=times_of(rows), lag=3, rounds=2).out["out"] == expected
+    trace = graph.trace()
+    assert graph.run_to_end()["out"].items == trace.results["out"] == expected
+    for row in expected:
+        assert min(each["at"] for each in trace.why({"id": row["id"]}).items) == rows[row["first"]]["at"]
+
+
+def test_expiry_by_event_time_frees_idle_keys_and_refuses_rows_without_a_time():
+    drive = Drive(sw.Rolling("r", SUM, 3, expire_after=5, expire_by="event_time"))
+    assert drive.batch([{"x": 1}], [0]).advance(5).node.expired_keys == 1
+    assert "event time" in str(drive.batch([{"x": 1}]).failures[0].error)
