@@ -99,7 +99,7 @@ class TracedCore(Core):
             runner.prepare_calls()
             say(self.graph.name, forecast(self, runner, length_of))
         if self.calling and self.most_items == _USUAL_ITEMS:
-            say(self.graph.name, f"it takes items for at most {_CALLING_SECONDS:g} s; to set a number, pass items=.")
+            say(self.graph.name, f"it stops taking items after {_CALLING_SECONDS:g} s, unless you change items=.")
             self._full_at = SYSTEM_CLOCK.now() + _CALLING_SECONDS
 
     def _create_runner(self, index: int, node: Node) -> NodeRunner:
@@ -160,7 +160,8 @@ def _length_of(core: TracedCore, name: str) -> int | None:
     runner = core.by_name[name]
     drawn: Any = core.graph[name]
     has_time_function = drawn.time is not None and named_time_of(drawn.time) is None
-    if not runner.facts.inputs() or has_own_code(drawn) or has_time_function:
+    makes_objects = isinstance(getattr(drawn, "types", None), type)
+    if not runner.facts.inputs() or has_own_code(drawn) or has_time_function or makes_objects:
         return read_count(runner.node, "total")
     alone = record(Graph(core.graph.name, drawn >> Count(f"{name}_count")), None, core.most_items, {})
     return None if alone.failure else len(alone.items)

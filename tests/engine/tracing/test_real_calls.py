@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+from dataclasses import dataclass
 from functools import reduce
 from operator import rshift
 from random import Random
@@ -122,3 +123,18 @@ def test_a_long_wait_is_told(capsys, monkeypatch):
     monkeypatch.setattr("streamweave_lab.engine.tracing.calls.sleep_until", lambda *_: asyncio.sleep(0))
     job(rows(1), sw.Call("ask", lambda n: 1 / n, attempts=2, delay="1h")).trace()
     assert "ask waits" in capsys.readouterr().err
+
+
+def test_counting_calls_no_code_of_the_user(tmp_path, capsys):
+    @dataclass
+    class Row:
+        x: int
+
+        def __post_init__(self):
+            made.append(self.x)
+
+    made = []
+    (tmp_path / "x.csv").write_text("x\n1\n2\n")
+    job(sw.connectors.CSV("rows", tmp_path / "x.csv", types=Row), sw.Call("ask", str)).trace(items=5)
+    assert made == [1, 2]
+    assert "at most 5 real calls" in capsys.readouterr().err
