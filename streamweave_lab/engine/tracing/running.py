@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from functools import cache, partial
 from math import inf
-from typing import Any, cast
+from typing import Any, cast, get_args
 
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.config.model import Config
@@ -160,7 +160,8 @@ def _length_of(core: TracedCore, name: str) -> int | None:
     runner = core.by_name[name]
     drawn: Any = core.graph[name]
     has_time_function = drawn.time is not None and named_time_of(drawn.time) is None
-    makes_objects = isinstance(getattr(drawn, "types", None), type)
+    item_types = getattr(drawn, "types", None), *get_args(getattr(drawn, "__orig_class__", None))
+    makes_objects = any(isinstance(each, type) for each in item_types)
     if not runner.facts.inputs() or has_own_code(drawn) or has_time_function or makes_objects:
         return read_count(runner.node, "total")
     alone = record(Graph(core.graph.name, drawn >> Count(f"{name}_count")), None, core.most_items, {})

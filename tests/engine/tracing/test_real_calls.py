@@ -125,7 +125,8 @@ def test_a_long_wait_is_told(capsys, monkeypatch):
     assert "ask waits" in capsys.readouterr().err
 
 
-def test_counting_calls_no_code_of_the_user(tmp_path, capsys):
+@pytest.mark.parametrize(("kind", "text"), [("CSV", "x\n1\n2\n"), ("JSONLines", '{"x":1}\n{"x":2}\n')])
+def test_counting_calls_no_code_of_the_user(kind, text, tmp_path, capsys):
     @dataclass
     class Row:
         x: int
@@ -134,7 +135,7 @@ def test_counting_calls_no_code_of_the_user(tmp_path, capsys):
             made.append(self.x)
 
     made = []
-    (tmp_path / "x.csv").write_text("x\n1\n2\n")
-    job(sw.connectors.CSV("rows", tmp_path / "x.csv", types=Row), sw.Call("ask", str)).trace(items=5)
+    (tmp_path / "x").write_text(text)
+    job(getattr(sw.connectors, kind)("rows", tmp_path / "x", types=Row), sw.Call("ask", str)).trace(items=5)
     assert made == [1, 2]
     assert "at most 5 real calls" in capsys.readouterr().err

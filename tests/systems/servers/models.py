@@ -9,7 +9,7 @@ _JSON = {"Content-Type": "application/json"}
 
 def pointing_at(site):
     """Return the replacements in an example's code that make its client use this mock."""
-    return {call: f'{call}base_url="{site.address}", api_key="none", ' for call in ("OpenAI(", "Anthropic(")}
+    return {"(max_retries=": f'(base_url="{site.address}", api_key="none", max_retries='}
 
 
 def refusal(status, headers=None):
