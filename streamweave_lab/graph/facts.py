@@ -131,7 +131,7 @@ class Facts(NamedTuple):
     sorts_columns: bool = False
     """Whether it can hold and sort whole batches of columns. Such a node is a `SortingNode`."""
     equal_times_matter: Collection[str] = ()
-    """If it sorts: the inputs on which the arrival of items with one key and event time still changes its results."""
+    """If it goes by time: the inputs on which the arrival of items with one key and time still changes its results."""
     ranks: bool = False
     """Whether it chooses items by a value, and among equal ones by arrival. It then calls `note_tie`."""
 

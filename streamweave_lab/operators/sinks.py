@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
 from copy import copy
+from operator import itemgetter
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic, cast, overload
 
@@ -22,7 +23,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read, State
 from streamweave_lab.graph.fields.picking import Names, expression_of, picker
 from streamweave_lab.graph.fields.uses import Use
-from streamweave_lab.graph.items.stopping import each_item, item_failure
+from streamweave_lab.graph.items.stopping import each_item, item_failure, with_times
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra
@@ -30,8 +31,11 @@ from streamweave_lab.operators.collected.items import CollectedItems, CollectedT
 from streamweave_lab.operators.contents.facts import Held, Item
 from streamweave_lab.operators.function_base import NOT_VALUES, C, FunctionNode, check_value, is_async
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
-from streamweave_lab.operators.keyed.expiry import ExpiringNode, keyed_state
+from streamweave_lab.operators.keyed.expiry import ExpireBy, keyed_state
 from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
+from streamweave_lab.operators.newest.key_times import NO_ITEM, dealt_times
+from streamweave_lab.operators.newest.node import KeepsNewest
+from streamweave_lab.operators.newest.rule import Newest, is_deletion
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.restoring import own_dict
@@ -150,14 +154,24 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, TakesColumns, Generic[T]):
         self._items = list(state)
 
 
-class Latest(Sink[T], ExpiringNode, Tabular, TakesColumns, Generic[T]):
+class Latest(Sink[T], KeepsNewest, Tabular, TakesColumns, Generic[T]):
     """Keeps the last item of every key in the dictionary `items`.
 
         sw.Latest("board", key=lambda reading: reading.sensor)
 
     Without `key` it keeps one item, with the key None. An item on which `key` raises leaves by `error`.
 
-    `expire_after` forgets a key that has had no item for that many seconds of the run's clock.
+    `expire_after` forgets a key that has had no item for that many seconds of the run's clock, or of event time with
+    `expire_by="event_time"`. The next item of that key is kept, however old.
+
+    `newest` says which item is the last. With "arrival", the run warns once if an item replaces one with a later event
+    time; it compares at least the last 20,000 items. With "event_time", such an item is ignored, whatever the watermark
+    is. Of equal times the later arrival wins, and an item without an event time leaves by `error`.
+
+    `delete` is a condition or function, such as `sw.col("op") == "d"`. An item for which it is true removes its key,
+    and needs no other fields. By event time, an older item does not bring the key back. For that, the node remembers
+    the `keep_deletes` latest deletions, on each shard. An item that is older than a forgotten one leaves by `error`,
+    unless its key is known.
     """
 
     guarantee = "effectively once"
@@ -165,20 +179,26 @@ class Latest(Sink[T], ExpiringNode, Tabular, TakesColumns, Generic[T]):
     """None until a run opens the sink."""
 
     def __init__(
-        self, name: str, key: Callable[[T], Hashable] | Names | None = None, *, expire_after: Duration | None = None
+        self, name: str, key: Callable[[T], Hashable] | Names | None = None, *, expire_after: Duration | None = None,
+        expire_by: ExpireBy = "clock",
+        newest: Newest = "arrival",
+        delete: Callable[[T], object] | str | None = None,
+        keep_deletes: int = 100_000,
     ) -> None:
         super().__init__(name)
         self._key = picker(self, "key", key)
-        self._set_key_expiry(expire_after)
+        self._set_key_expiry(expire_after, expire_by)
+        self._set_newest(newest, delete, keep_deletes)
 
     def __streamweave_facts__(self) -> Facts:
-        return Facts(
+        facts = Facts(
             reads=(Read(self._key, Use.KEY),),
             keeps="latest",
             by_arrival=True,
             contents=lambda: self._items,
             state=keyed_state(self, gathers=self._key is not None),
         )
+        return self._newest_rule.added_to(facts)
 
     @property
     def items(self) -> dict[Any, T]:
@@ -194,17 +214,32 @@ class Latest(Sink[T], ExpiringNode, Tabular, TakesColumns, Generic[T]):
         """Start without keys."""
         super().opened()
         self._items = self._keep_by_key({})  # the base class also wraps this dict as `_key_table`
+        self._begin_with_times({})
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Keep the last item of each key."""
-        items, key_of = self.items, self._key
-        if self._key_expiry:
-            key_of = self._key_expiry.touching(key_of or no_key)  # also notes that each key is not idle
-        if key_of is None:
+        if not self._newest_rule.is_plain:
+            self._apply_changes(batch)
+        elif self._key is None and self._key_ages is None:
             if batch.items:
                 self._key_table.set(None, batch.items[-1])
-            return
-        touch = self._key_table.toucher()  # notes a changed key for the next checkpoint; None if that saves all keys
+            if batch.times and self._older_items:
+                self._older_items.note([None] * len(batch.times), batch.times)
+        elif batch.times and self._older_items:
+            keys: list[Any] = []
+            try:
+                self._older_items.note(keys, self._replace_items(batch, keys))
+            finally:
+                self._key_table.touch(keys)
+        else:
+            self._replace_items(batch, None)
+
+    def _replace_items(self, batch: Batch, keys: list[Any] | None) -> list[float]:
+        """Keep each item. Collect the `keys` of those that are not rejected, if wanted, and return their times."""
+        items, times = self.items, [] if keys is None else [*(batch.times or ())]
+        key_of = self._touching_keys(self._key or no_key, batch.times)  # also notes that each key is not idle
+        # The toucher notes a changed key for the next checkpoint. It is None if that saves all keys.
+        touch = self._key_table.toucher() if keys is None else keys.append
         for item in each_item(self, batch.items, batch.times):
             try:
                 key = key_of(item)
@@ -214,13 +249,51 @@ class Latest(Sink[T], ExpiringNode, Tabular, TakesColumns, Generic[T]):
                 if touch is not None:
                     touch(key)
             except item_failure() as error:
+                if keys is not None:
+                    del times[len(keys)]
                 self.reject(item, error)
+        del times[len(keys or ()) :]  # a failure may have ended the loop early
+        return times
+
+    def _apply_changes(self, batch: Batch) -> None:
+        """Keep, ignore or delete by `newest` and `delete`."""
+        items, key_times = self.items, self._key_times
+        key_of = self._touching_keys(self._key or no_key, batch.times)
+        for item, time in with_times(self, batch.items, batch.times):
+            try:
+                key = key_of(item)
+                if type(key) in NOT_VALUES:
+                    check_value(self, "key", key)
+                stored = items.get(key, NO_ITEM)
+                deletes = is_deletion(self, self._delete_if, item)
+                if self._older_items:
+                    self._older_items.note_one(key, time)
+                if key_times:
+                    if not key_times.counts(key, item, time, stored, deletes=deletes):
+                        continue
+                    key_times.note(key, time, deletes=deletes)
+                if deletes:
+                    self._key_table.remove(key)
+                else:
+                    self._key_table.set(key, item)
+            except item_failure() as error:
+                self.reject(item, error, time)
+
+    def _fields_needed(self) -> frozenset[str] | str:
+        return super()._fields_needed() if self._newest_rule.is_plain else "it has newest= or delete="
 
     def _take_columns(self, columns: Any, times: Any) -> None:
         from streamweave_lab.operators.keyed.on_columns.batch import KeyedBatch  # it imports NumPy
 
-        groups = KeyedBatch(columns, times, expression_of(self._key)).groups
-        self.on_batch("in", Batch(columns.at(groups.last_rows).tolist()))
+        batch = KeyedBatch(columns, times, expression_of(self._key))
+        self.on_batch("in", Batch(columns.at(batch.groups.last_rows).tolist()))
+        if times and self._older_items:
+            self._older_items.note_groups(batch.keys, batch.groups, times.seconds)
+
+    def _drop_idle_key(self, key: Any) -> bool:
+        if self._key_times:
+            self._key_times.times.remove(key)
+        return super()._drop_idle_key(key)
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
@@ -238,12 +311,25 @@ class Latest(Sink[T], ExpiringNode, Tabular, TakesColumns, Generic[T]):
 
     @returns_copy
     def snapshot(self) -> Any:
-        """Return the last item of each key; with `expire_after`, also how long each key has been idle."""
-        return self._table_with_ages()
+        """Return the last item of each key; with `expire_after`, also how long each key has been idle.
+
+        By event time, return a list of that and the times of the keys.
+        """
+        return [self._table_with_ages(), self._key_times.snapshot()] if self._key_times else self._table_with_ages()
+
+    def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        if not any(isinstance(state, list) for state in states):
+            return super()._dealt(states, deal)
+        pairs = [state if isinstance(state, list) else [state, {}] for state in states]
+        items = super()._dealt([items for items, _ in pairs], deal)
+        times = dealt_times([times for _, times in pairs], deal)
+        return {shard: [items[shard], times[shard]] for shard in deal.shards}
 
     def restore(self, state: Any) -> None:
         """Continue with these items."""
+        state, times = state if isinstance(state, list) else (state, {})
         self._items = self._keep_by_key(own_dict(self._load_key_ages(state)))
+        self._begin_with_times(times, reversed(self._items.items()))
 
     def _describe_stored(self, stored: Any) -> Held:
         """Say, for tables and look-ups of state, that the value of a key is an item of the port `in`."""

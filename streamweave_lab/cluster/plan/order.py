@@ -216,7 +216,8 @@ def _has_times(graph: Graph, node: Node) -> bool:
 def _risk(graph: Graph, node: Node, divider: Node, exchange: _Way) -> OrderRisk:
     facts, read_key = facts_of(node), _reader_of(node, exchange.key)
     risk = OrderRisk(node.name, exchange_name(exchange.plan.edge), _message(graph, node, divider), read_key)
-    if exchange.is_sorted or (facts.sorts and facts.by_arrival is False):
+    goes_by_time = facts.sorts or facts.equal_times_matter
+    if exchange.is_sorted or (goes_by_time and facts.by_arrival is False):
         return risk._replace(period=float, is_foreseen=False, message=_message_of_equal_times(node, divider))
     if facts.sorts and facts.by_arrival and _has_times(graph, node):  # it sorts, or warns of other disorder itself
         return risk._replace(period=float)

@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import date, datetime
 from decimal import Decimal
-from functools import partial
+from functools import cached_property, partial
 from itertools import chain
 from operator import itemgetter
 from typing import Any, Generic, TypeVar
@@ -29,6 +29,9 @@ from streamweave_lab.connector_base.destination import Pending, Written, begun_a
 from streamweave_lab.connector_base.json_values import values_of, with_types
 from streamweave_lab.connector_base.lineage import GivenUp, TakenBack
 from streamweave_lab.connector_base.undoable import Undoable
+from streamweave_lab.connectors.sql.changes import HORIZONS, Changes, is_change
+from streamweave_lab.operators.newest.order_watch import SAMPLED, OlderItemWatch
+from streamweave_lab.operators.newest.rule import is_deletion
 from streamweave_lab.connectors.sql.sink import TableSink
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.fields.fields import warn_of_hidden_fields
@@ -40,7 +43,7 @@ from streamweave_lab.state.stores.database import Database
 
 D = TypeVar("D", bound=Database)
 Row = Sequence[Any]
-Insert = Callable[[int, list[Row]], object]
+Insert = Callable[[int, list[Row]], Any]
 """A function that writes rows in their order. Its arguments are the number of the first row, and the rows."""
 
 COMMITS = "_streamweave_commits"
@@ -52,6 +55,8 @@ BOOKKEEPING = {
     "outdated BIGINT NOT NULL",
     # A table gets a new token whenever mode="replace" deletes rows.
     REPLACED: "name TEXT PRIMARY KEY, token TEXT NOT NULL",
+    # By the name of a times table: the event time of the latest deletion that it has forgotten.
+    HORIZONS: "name TEXT PRIMARY KEY, horizon DOUBLE PRECISION NOT NULL",
 }
 """The columns of the tables that both databases get."""
 
@@ -65,12 +70,19 @@ def rows_message(database: object, table: str) -> str:
     return f"table {table!r} of {database} already has rows; {remedy}"
 
 
+def _cells_of(row: Row) -> Row | None:
+    """Return the cells of all columns in a plain row or a change; None for a deletion."""
+    return row[2] if is_change(row) else row
+
+
 class TableDestination(ABC, Generic[D]):
     """A table as a `Destination`. A row has the values of the columns, and a "layout" has their names and SQL types.
 
     `name` is the same for all spellings of the table's name. Methods that take `db` work in its open transaction.
     `may_go_back` says whether the run may be rolled back to a savepoint.
     """
+
+    _changes: Changes[D]
 
     def __init__(self, sink: TableSink, database: object, name: str, *, may_go_back: bool) -> None:
         self._keeps_journal = may_go_back and not sink.key
@@ -86,11 +98,54 @@ class TableDestination(ABC, Generic[D]):
         """The columns that no item has had so far. Their names may be misspelt."""
         self._was_seen = {name: partial(self._unseen.isdisjoint, [name]) for name in self._unseen}
         """By column: the function that the run asks before it warns of the name."""
+        self._rule = sink._newest_rule
+        self._watch = OlderItemWatch(sink, by_time=self._rule.by_time) if sink.key else None
+        self._rows_to_compare: int | None = None
+        """How many more rows to compare with those of earlier runs; None before the first with an event time."""
 
     # --- Rows ---
 
     def row(self, item: Any) -> Row:
-        """Return the values of the columns. Raises: ValueError or TypeError if the item cannot be a row."""
+        """Return the values of the columns, or a change. Raises: ValueError or TypeError if the item cannot be one."""
+        if self._rule.is_plain:
+            return self._plain_row(item)
+        if is_deletion(self.sink, self._rule.delete, item):
+            key = values_of(fields_of(item), self.sink.key, self.sink.key, all_fields=False)
+            return [list(self._cells(key)), None, None]
+        cells = self._plain_row(item)
+        return [self.key_cells(cells), None, cells]
+
+    def key_cells(self, row: Row) -> list[Any]:
+        """Return the key of a plain row."""
+        return [row[place] for place in self._key_places]
+
+    @cached_property
+    def _key_places(self) -> list[int]:
+        return [*map([*(self.types or ())].index, self.sink.key)]
+
+    def _rows_taken(self, rows: list[Any], times: Sequence[Any]) -> None:
+        """Give new changes their event times, and watch for older rows. The driver calls this."""
+        if not (self.sink.key and rows) or times[0] is None:
+            return
+        if self._rule.by_time:
+            for change, time in zip(rows, times, strict=True):
+                change[1] = float(time)
+        if self._rows_to_compare is None:
+            self._note_first_row(rows, times)
+        if self._watch and self._rule.is_plain:
+            self._watch.note(map(itemgetter(*self._key_places), rows), times)
+        elif self._watch:
+            self._watch.note((tuple(key) for key, _, _ in rows), times)
+
+    def _note_first_row(self, rows: list[Row], times: Sequence[float]) -> None:
+        for row, time in zip(rows, times, strict=True):
+            if (cells := _cells_of(row)) is not None:
+                self._changes.check_field(cells, time)
+                may_repeat_rows = self.sink._driver.is_resumed or self.sink._handover is not None
+                self._rows_to_compare = 0 if may_repeat_rows or self._rule.by_time else SAMPLED
+                return
+
+    def _plain_row(self, item: Any) -> Row:
         fields = fields_of(item)
         sink = self.sink
         if sink.columns is not None:
@@ -128,6 +183,10 @@ class TableDestination(ABC, Generic[D]):
 
     def rows(self, items: list[Any]) -> list[Row] | None:
         """Return the rows of a batch of plain dicts, or None if any item needs `row`. This is many times faster."""
+        rows = self._plain_rows(items) if self._rule.delete is None else None
+        return [[self.key_cells(row), None, row] for row in rows] if rows and self._rule.by_time else rows
+
+    def _plain_rows(self, items: list[Any]) -> list[Row] | None:
         names = self.types
         if not names or set(map(type, items)) != {dict}:
             return None
@@ -169,7 +228,9 @@ class TableDestination(ABC, Generic[D]):
 
     def item(self, row: Row) -> Any:
         """Return a row as a dict by column."""
-        return dict(zip(self.types or (), row, strict=True))
+        if (cells := _cells_of(row)) is None:
+            return dict(zip(self.sink.key, map(self._shown, row[0]), strict=True))
+        return dict(zip(self.types or (), map(self._shown, cells), strict=True))
 
     def layout(self, pending: Pending) -> dict[str, str] | None:
         """Return the columns and their types, which a checkpoint saves with the pending rows."""
@@ -178,6 +239,11 @@ class TableDestination(ABC, Generic[D]):
     def restore(self, pending: Pending) -> None:
         """Continue with the columns of a checkpoint. Raises: StateError if its rows have others than the sink."""
         columns = self.sink.columns
+        if (row := next(filter(None, pending.rows), None)) and not self._fits_rule(row):
+            raise StateError(
+                f"{self.sink!r}: the checkpoint has rows that were made with another newest= or delete=; resume with "
+                f"the old arguments and suspend the run, before you change them"
+            )
         if pending.layout is None:
             return
         if columns is None or list(columns) == list(pending.layout):
@@ -187,6 +253,12 @@ class TableDestination(ABC, Generic[D]):
                 f"{self.sink!r}: the checkpoint has rows with the columns {', '.join(pending.layout)}; resume with "
                 f'these columns, or give the sink another name and mode="append"'
             )
+
+    def _fits_rule(self, row: Row) -> bool:
+        if not is_change(row):
+            return self._rule.is_plain
+        has_time = row[1] is not None
+        return not self._rule.is_plain and has_time == self._rule.by_time
 
     # --- Modes ---
 
@@ -203,6 +275,8 @@ class TableDestination(ABC, Generic[D]):
         # Stop the earlier writers before rows are deleted, because this UPDATE waits for one that is still writing.
         if commits := self._bookkeeping(db, COMMITS):
             db.execute(f"UPDATE {commits} SET outdated = 1 WHERE sink = ? AND writer <> ?", (self._identity, writer))
+        if self.sink.key:
+            self._changes.forget(db)
         if self.sink.mode != "replace":
             return
         had_rows = self._delete_rows(db)
@@ -237,6 +311,21 @@ class TableDestination(ABC, Generic[D]):
 
     # --- Writing ---
 
+    def prepare(self, db: D, types: Mapping[str, str], rows: Sequence[Row] = ()) -> Insert:
+        """Create the tables that `rows` need, and return how to write. Raises: StateError if the table does not fit."""
+        if self._rule.is_plain:
+            return self.prepare_table(db, types)
+        knows_types = self.can_prepare(types) or any(map(_cells_of, filter(None, rows)))  # deletions show none
+        return self._changes.prepare(db, types if knows_types else None)
+
+    def _compare_with_table(self, db: D, rows: list[Row]) -> None:
+        """Warn if the first rows of a run replace later ones of an earlier run, as those of a backfill do."""
+        if self._rows_to_compare and self._watch:
+            sample = [*filter(None, map(_cells_of, rows[: self._rows_to_compare]))]
+            if sample and self._changes.has_later_rows(db, sample):
+                self._watch.warn()
+            self._rows_to_compare -= len(sample)
+
     def insert(self, db: D, insert: Insert, pending: Pending, since: int = 0) -> dict[int, Exception]:
         """Write the rows from number `since` on, and return the errors of those that the database refuses.
 
@@ -255,6 +344,7 @@ class TableDestination(ABC, Generic[D]):
         db.execute("SAVEPOINT part")
         try:
             try:
+                self._compare_with_table(db, rows)
                 insert(numbers[0], rows)
             except Exception as error:
                 if not self._is_refusal(error):
@@ -301,8 +391,8 @@ class TableDestination(ABC, Generic[D]):
         if count > pending.end:
             ahead = f"{self.where} has the rows of a later checkpoint already; no rows were added"
             return Written(refused, [ahead])
-        if pending.layout is not None and (pending.rows or self.can_prepare(pending.layout)):
-            insert = self.prepare(db, pending.layout)
+        if pending.rows or (pending.layout is not None and self.can_prepare(pending.layout)):
+            insert = self.prepare(db, pending.layout or {}, pending.rows)
             if self._keeps_journal and pending.rows and count < pending.end:
                 refused |= self._insert_journaled(db, insert, pending, since=count)
             else:
@@ -374,7 +464,7 @@ class TableDestination(ABC, Generic[D]):
     # --- What differs between databases ---
 
     @abstractmethod
-    def prepare(self, db: D, types: Mapping[str, str]) -> Insert:
+    def prepare_table(self, db: D, types: Mapping[str, str]) -> Insert:
         """Create the table unless it exists, and return how to write to it. Raises: StateError if it does not fit."""
 
     @abstractmethod
@@ -384,6 +474,10 @@ class TableDestination(ABC, Generic[D]):
     def can_prepare(self, types: Mapping[str, str]) -> bool:
         """Return whether the table can be created before any row has come. Rows may be needed to learn its types."""
         return True
+
+    def _shown(self, cell: Any) -> Any:
+        """Return the value that stands for a cell in an item."""
+        return cell
 
     def _types_after(self, types: dict[str, str], values: Sequence[Any]) -> dict[str, str]:
         """Return the columns with what one more row shows about their types."""

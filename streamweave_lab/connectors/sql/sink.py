@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Literal
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Literal
 
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.json_values import with_types
 from streamweave_lab.connector_base.output_paths import check_mode_and_limits
 from streamweave_lab.connectors.sql.statements import key_columns
-from streamweave_lab.errors import GraphError
+from streamweave_lab.errors import GraphError, NoEventTimeError
+from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.items.stopping import each_item
+from streamweave_lab.operators.newest.rule import Newest, NewestRule
 
 
 class TableSink(DestinationSink):
@@ -27,6 +30,9 @@ class TableSink(DestinationSink):
         columns: Sequence[str] | Mapping[str, str] | None,
         key: str | Sequence[str] | None,
         mode: Literal["new", "append", "replace"] | None,
+        newest: Newest = "arrival",
+        delete: Callable[[Any], object] | str | None = None,
+        keep_deletes: int = 1_000_000,
     ) -> None:
         super().__init__(name)
         self.table = table
@@ -34,10 +40,21 @@ class TableSink(DestinationSink):
         self.key = key_columns(key)
         self.mode = mode or ("append" if self.key else "new")
         check_mode_and_limits(self, self.mode)
+        self._newest_rule = NewestRule.of(self, newest, delete, keep_deletes)
+        if not (self.key or self._newest_rule.is_plain):
+            raise GraphError(f"{self!r}: newest= and delete= work by key; name its columns with key=")
         if self.columns == {}:
             raise GraphError(f"{self!r}: columns must name at least one column")
         if self.columns and (unknown := [each for each in self.key if each not in self.columns]):
             raise GraphError(f"{self!r}: key {unknown[0]!r} is not one of the columns {', '.join(self.columns)}")
+
+    def on_batch(self, port: str, batch: Batch) -> None:
+        """Turn the items into rows. Those for which that fails leave by the port `error`."""
+        if self._newest_rule.by_time and batch.times is None:
+            for item in each_item(self, batch.items, None):
+                self.reject(item, NoEventTimeError(self.name))
+        else:
+            super().on_batch(port, batch)
 
     def _adds_rows(self) -> bool:
         """Return whether a run that is not resumed adds its rows to those of an earlier one."""

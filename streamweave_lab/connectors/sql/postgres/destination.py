@@ -32,11 +32,13 @@ from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connector_base.lineage import TakenBack
 from streamweave_lab.connectors.sql.destination import BOOKKEEPING, COMMITS, REPLACED, Row, TableDestination
 from streamweave_lab.connectors.sql.postgres import cells
+from streamweave_lab.connectors.sql.changes import HORIZONS
+from streamweave_lab.connectors.sql.postgres.changes import PostgresChanges
 from streamweave_lab.connectors.sql.postgres.fitting import fitted, loss_in
 from streamweave_lab.connectors.sql.postgres.journal import Journal
 from streamweave_lab.connectors.sql.postgres.recent_writes import RecentWrites
 from streamweave_lab.connectors.sql.postgres.rights import Needs, lacking, may_in_schema
-from streamweave_lab.connectors.sql.postgres.target import Target, look_up
+from streamweave_lab.connectors.sql.postgres.target import ALL_RIGHTS, Target, look_up
 from streamweave_lab.connectors.sql.sink import TableSink
 from streamweave_lab.connectors.sql.statements import listed, on_conflict, quote
 from streamweave_lab.errors import StateError
@@ -76,6 +78,7 @@ class PostgresDestination(TableDestination[Statements]):
         self._may_journal: bool | None = None
         """Whether the role has the rights for a journal, which shards can do without; None until that is checked."""
         self._journaled_writes = 0
+        self._changes = PostgresChanges(self, name_without_schema)
         self.recent = RecentWrites(shards)
         self._session = copy(session)  # a copy has a connection of its own
         self._last_checked: tuple[Target, tuple[str, ...]] | None = None
@@ -93,19 +96,22 @@ class PostgresDestination(TableDestination[Statements]):
         self._warned_columns: set[str] = set()
         """The columns for which there was a warning that they lose a part of their values."""
 
-    def row(self, item: Any) -> Row:
+    def _plain_row(self, item: Any) -> Row:
         """Return the cells of the columns."""
-        row = super().row(item)
+        row = super()._plain_row(item)
         return list(row) if len(row) == 2 else row
 
-    def rows(self, items: list[Any]) -> list[Row] | None:
+    def _plain_rows(self, items: list[Any]) -> list[Row] | None:
         """Return the rows of a batch of plain dicts; None if each item must go through `row`, as to learn types."""
-        rows = None if self._is_learning(self.types or {}) else super().rows(items)
+        rows = None if self._is_learning(self.types or {}) else super()._plain_rows(items)
         return list(map(list, rows)) if rows and len(rows[0]) == 2 else rows
 
     def item(self, row: Row) -> Any:
         """Return a row as a dict by column, to report it if the database refuses it."""
-        return json.loads(row[1]) if _is_old_format(row) else super().item([*map(cells.shown, row)])
+        return json.loads(row[1]) if _is_old_format(row) else super().item(row)
+
+    def _shown(self, cell: Any) -> Any:
+        return cells.shown(cell)
 
     def check(self) -> None:
         """Raise StateError if a run that is not resumed must not write here."""
@@ -148,7 +154,7 @@ class PostgresDestination(TableDestination[Statements]):
         """Return whether the table exists, or all its types are known."""
         return self.target.oid is not None or all(types.values())
 
-    def prepare(self, db: Statements, types: Mapping[str, str]) -> Callable[[int, list[Row]], int]:
+    def prepare_table(self, db: Statements, types: Mapping[str, str]) -> Callable[[int, list[Row]], int]:
         """Create the table unless it exists, and return a function that writes rows and counts those that it stored.
 
         That function takes the number of the first row, and the rows. `types` has the SQL type of each column, or "".
@@ -195,6 +201,11 @@ class PostgresDestination(TableDestination[Statements]):
             rights = "SELECT, INSERT"
         # `columns_suffice`: the rights may be granted on columns instead of on the whole table.
         needs.add_table(rights, columns_suffice=True)
+        if sink._newest_rule.delete is not None:
+            needs.add_table("DELETE")
+        if sink._newest_rule.by_time:
+            needs.add_bookkeeping(self._changes.times_name, ALL_RIGHTS)
+            needs.add_bookkeeping(HORIZONS, ALL_RIGHTS)
         if is_new and sink.mode == "new":
             needs.add_table("SELECT", columns_suffice=True)  # to see whether the table is empty
         if is_new and sink.mode == "replace":

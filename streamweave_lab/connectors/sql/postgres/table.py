@@ -9,13 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from streamweave_lab.connector_base.destination import Destination
 from streamweave_lab.connector_base.lineage import may_go_back, new_writer
 from streamweave_lab.connectors.sql.sink import TableSink
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.facts import Facts
+from streamweave_lab.operators.newest.rule import Newest
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.undoable import Undoable
@@ -45,6 +46,11 @@ class PostgresTable(TableSink):
     **Keys.** Without `key`, each item is a new row, and a resumed run deletes the rows that it wrote after its
     checkpoint, if their sources send them again. With `key`, one column or several, an item replaces the row with the
     same key, so nothing needs to be deleted. If you create the table yourself, give it a unique index on these columns.
+
+    **CDC and backfills.** With `key`, the arguments `newest`, `delete` and `keep_deletes` work as in `sw.Latest`. Event
+    times and deleted keys are kept in a table `_streamweave_times_…`, so they hold for later runs too, unless their
+    `mode` is "new" or "replace". A row that another program wrote has the time in the column that the source's `time=`
+    names. Without such a column any item may replace it, and the run warns if it knows no time of that key.
 
     **Other programs** see rows at once, and may read, change and delete them, and add their own. If a resumed run
     cannot find a row that it must delete, an event reports it. To know its own rows, a run with a store keeps tables in
@@ -92,14 +98,17 @@ class PostgresTable(TableSink):
         key: str | Sequence[str] | None = None,
         mode: Literal["new", "append", "replace"] | None = None,
         password: Callable[[], str] | None = None,
+        newest: Newest = "arrival",
+        delete: Callable[[Any], object] | str | None = None,
+        keep_deletes: int = 1_000_000,
     ) -> None:
-        super().__init__(name, table, columns, key, mode)
+        super().__init__(name, table, columns, key, mode, newest, delete, keep_deletes)
         with needing("PostgresTable", "postgres"):
             from streamweave_lab.state.stores.postgres.session import Session
         self._session = Session(url, patient=False, password=password)  # it fails soon if the server is away or locked
 
     def __streamweave_facts__(self) -> Facts:
-        return Facts(reads=(), replaces_by=self.key, by_arrival=bool(self.key))
+        return self._newest_rule.added_to(Facts(reads=(), replaces_by=self.key, by_arrival=bool(self.key)))
 
     def destination(self) -> Destination:
         """Return the object that writes to the table. It does not connect yet."""

@@ -95,8 +95,13 @@ class Target(NamedTuple):
         """
         for table, columns in tables.items():
             if self.create(db, table, columns):
-                roles = ", ".join(role for (role,) in db.execute(_WRITING_ROLES, (self.schema, self.oid)).fetchall())
-                db.execute(f"GRANT {ALL_RIGHTS} ON {self.beside(table)} TO {roles or 'CURRENT_USER'}")
+                self.share_with_writers(db, table, of_schema=True)
+
+    def share_with_writers(self, db: Database, table: str, *, of_schema: bool) -> None:
+        """Grant the use of another table to the roles that may insert into this one, and those `of_schema` too."""
+        found = db.execute(_WRITING_ROLES, (self.schema if of_schema else None, self.oid)).fetchall()
+        roles = ", ".join(role for (role,) in found)
+        db.execute(f"GRANT {ALL_RIGHTS} ON {self.beside(table)} TO {roles or 'CURRENT_USER'}")
 
 
 def look_up(db: Database, table: str) -> Target:

@@ -267,7 +267,7 @@ class PostgresUndoable(Undoable):
         """Insert and journal the rows from the number `since` on. Return the errors of refused rows."""
         destination = self._destination
         journal = self._journal
-        insert = destination.prepare(db, destination.types or {})
+        insert = destination.prepare(db, destination.types or {}, pending.rows)
 
         def insert_and_note(first: int, rows: list[Row]) -> None:
             stored = insert(first, rows)

@@ -28,6 +28,7 @@ from streamweave_lab.connector_base.json_values import to_jsonable
 from streamweave_lab.connector_base.lineage import TakenBack
 from streamweave_lab.connectors.sql.destination import BOOKKEEPING, COMMITS, Insert, Row, TableDestination
 from streamweave_lab.connectors.sql.sink import TableSink
+from streamweave_lab.connectors.sql.sqlite.changes import SQLiteChanges
 from streamweave_lab.connectors.sql.sqlite.checks import is_misfit, misfit_message, open_unchanged, try_columns
 from streamweave_lab.connectors.sql.sqlite.journal import Journal
 from streamweave_lab.connectors.sql.sqlite.statements import (
@@ -35,6 +36,7 @@ from streamweave_lab.connectors.sql.sqlite.statements import (
     exists,
     has_rows,
     insert_statement,
+    statement_parts,
     takes_triggers,
 )
 from streamweave_lab.connectors.sql.sqlite.transactions import connect
@@ -61,6 +63,7 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
     def __init__(self, sink: TableSink, path: Path, *, may_go_back: bool = False) -> None:
         super().__init__(sink, database=path, name=sink.table.lower(), may_go_back=may_go_back)
         self.path = path
+        self._changes = SQLiteChanges(self, sink.table.encode().lower().decode())  # SQLite folds only ASCII
 
     def check(self) -> None:
         """Raise an exception if a run that is not resumed must not write here."""
@@ -75,7 +78,7 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
                 try_columns(db, self.sink.table, types, self.sink.key)
             yield db
 
-    def prepare(self, db: sqlite3.Connection, types: Mapping[str, str]) -> Insert:
+    def prepare_table(self, db: sqlite3.Connection, types: Mapping[str, str]) -> Insert:
         """Create the table unless it exists. Return a function that inserts rows. Raises: StateError for a misfit."""
         with self._reporting_misfit():
             create_table(db, self.sink.table, types, self.sink.key)
@@ -174,9 +177,5 @@ def _insert(
     if len(rows) == 1:
         db.execute(statement_for(1), rows[0])
         return
-    done = 0
-    while done < len(rows):
-        # Round down to a power of two. With so few sizes, the statements stay in SQLite's cache.
-        count = 1 << (min(max_rows, len(rows) - done).bit_length() - 1)
-        db.execute(statement_for(count), [*chain.from_iterable(rows[done : done + count])])
-        done += count
+    for part in statement_parts(rows, max_rows):
+        db.execute(statement_for(len(part)), [*chain.from_iterable(part)])

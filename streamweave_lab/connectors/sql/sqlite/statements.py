@@ -8,7 +8,8 @@ if SQLite chooses those ids, so `insert_statement` refuses a table in which the 
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from streamweave_lab.connectors.sql.statements import listed, on_conflict, quote
 
@@ -62,6 +63,15 @@ def insert_statement(
     # EXPLAIN compiles the statement without running it.
     db.execute(f"EXPLAIN {start}({', '.join('?' * len(columns))}){end}", [None] * len(columns))
     return start, end
+
+
+def statement_parts(rows: list[Any], max_rows: int) -> Iterator[list[Any]]:
+    """Divide rows into parts whose sizes are powers of two. With so few sizes, statements stay in SQLite's cache."""
+    done = 0
+    while done < len(rows):
+        count = 1 << (min(max_rows, len(rows) - done).bit_length() - 1)
+        yield rows[done : done + count]
+        done += count
 
 
 def _check_row_ids(db: sqlite3.Connection, table: str, columns: Mapping[str, str]) -> None:

@@ -10,8 +10,8 @@ The private methods after `destination` override those of the base class, and th
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Literal
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, Literal
 
 from streamweave_lab.connector_base.checks import check_choice, check_folder, folder_for
 from streamweave_lab.connector_base.destination import Destination
@@ -25,6 +25,7 @@ from streamweave_lab.connectors.sql.sqlite.transactions import has_uncommitted_r
 from streamweave_lab.connectors.sql.sqlite.undoable import SQLiteUndoable
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.facts import Facts
+from streamweave_lab.operators.newest.rule import Newest
 
 
 class SQLiteTable(TableSink):
@@ -41,6 +42,11 @@ class SQLiteTable(TableSink):
     **Keys.** Without `key`, each item is a new row, and a resumed run deletes the rows that it wrote after its
     checkpoint, if their sources send them again. With `key`, one column or several, an item replaces the row with the
     same key, so nothing needs to be deleted. If you create the table yourself, give it a unique index on these columns.
+
+    **CDC and backfills.** With `key`, the arguments `newest`, `delete` and `keep_deletes` work as in `sw.Latest`. Event
+    times and deleted keys are kept in a table `_streamweave_times_…`, so they hold for later runs too, unless their
+    `mode` is "new" or "replace". A row that another program wrote has the time in the column that the source's `time=`
+    names. Without such a column any item may replace it, and the run warns if it knows no time of that key.
 
     **Other programs** may read, change and delete rows, and add their own, which a run never deletes when it resumes.
     To know its own rows, a run with a store keeps tables in the database whose names begin with `_streamweave_`, and
@@ -79,8 +85,11 @@ class SQLiteTable(TableSink):
         key: str | Sequence[str] | None = None,
         commit: Literal["checkpoint", "batch"] = "checkpoint",
         mode: Literal["new", "append", "replace"] | None = None,
+        newest: Newest = "arrival",
+        delete: Callable[[Any], object] | str | None = None,
+        keep_deletes: int = 1_000_000,
     ) -> None:
-        super().__init__(name, table, columns, key, mode)
+        super().__init__(name, table, columns, key, mode, newest, delete, keep_deletes)
         self.path = local_path(self, path)
         self.commit = commit
         self._drawn_in = folder_for(self.path)
@@ -89,7 +98,7 @@ class SQLiteTable(TableSink):
         check_folder(self, self.path)
 
     def __streamweave_facts__(self) -> Facts:
-        return Facts(reads=(), file=self.path, replaces_by=self.key, by_arrival=bool(self.key))
+        return self._newest_rule.added_to(Facts(reads=(), file=self.path, replaces_by=self.key, by_arrival=bool(self.key)))
 
     def in_the_way(self) -> str:
         """Return why a run that is not resumed cannot write here, or ""."""

@@ -234,6 +234,6 @@ class SQLiteUndoable(Undoable):
             opened.journal.deletions.start()
         if exists(db, _STORE_TABLE):  # the store must be able to write between two checkpoints
             opened.every_batch = True
-        self._insert = insert
+        self._insert = insert if self._destination.types else None  # deletions may come before the first row
         self._schema_version = schema_version(db)
         return insert

@@ -1,0 +1,61 @@
+"""PostgresChanges: the SQL for `newest` and `delete` that is special to PostgreSQL. The base class has the logic."""
+# ruff: noqa: S608 - every name in a statement is a constant or quoted, and every value escaped
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.connectors.sql.changes import Changes
+from streamweave_lab.connectors.sql.destination import Row
+from streamweave_lab.connectors.sql.postgres import cells
+from streamweave_lab.connectors.sql.postgres.fitting import fitted
+from streamweave_lab.connectors.sql.statements import quote
+from streamweave_lab.state.stores.postgres.session import Statements
+
+if TYPE_CHECKING:
+    from streamweave_lab.connectors.sql.postgres.destination import PostgresDestination
+
+_COLUMNS = """SELECT attname::text, format_type(atttypid, atttypmod) FROM pg_attribute
+    WHERE attrelid = ?::bigint::oid AND attnum > 0 AND NOT attisdropped"""
+
+
+class PostgresChanges(Changes[Statements]):
+    """If deletions come before the table can be created, their keys are TEXT until it exists."""
+
+    _destination: PostgresDestination
+
+    def _lock(self, db: Statements) -> None:
+        db.execute("SELECT pg_advisory_xact_lock(hashtext(?))", (f"streamweave_lab {self._times}",))
+
+    def _sql_name(self, table: str) -> str:
+        return self._destination.target.beside(table)
+
+    def _columns_of(self, db: Statements, table: str) -> dict[str, str]:
+        return dict(db.execute(_COLUMNS, (self._destination.target.oid_beside(db, table),)).fetchall())
+
+    def _prepare_times(self, db: Statements) -> None:
+        target = self._destination.target
+        wanted = [self._columns.get(name, "text") for name in self._key]
+        if target.create(db, self.times_name, self._times_columns(wanted)):
+            db.execute(f"CREATE INDEX ON {self._times} (time) WHERE deleted = 1")
+            target.share_with_writers(db, self.times_name, of_schema=False)  # its keys are the user's data
+        present = self._columns_of(db, self.times_name)
+        for name, sql_type in zip(self._numbered, wanted, strict=True):
+            if present[name] != sql_type:
+                db.execute(f"ALTER TABLE {self._times} ALTER {name} TYPE {sql_type} USING {name}::text::{sql_type}")
+
+    def _remove_times(self, db: Statements) -> None:
+        if self._destination._bookkeeping(db, self.times_name, rights="DELETE"):
+            db.execute(f"DELETE FROM {self._times}")
+
+    def _query(self, db: Statements, before: str, given: list[Row], after: str) -> list[Any]:
+        if not given:
+            return []
+        others = len(given[0]) - len(self._key)
+        types = self._destination.target.types(db, self._key) + [""] * others
+        text = cells.copy_text(fitted(given, types), [*map(cells.kind_of, types)], db.raw.info.timezone)
+        # A first row gives the others their types. A cast would cut a long key short, and so find another row.
+        typed = [f"(SELECT {quote(name)} FROM {self._table} LIMIT 0)" if self._columns else "NULL" for name in self._key]
+        start = f"{before} (VALUES ({', '.join(typed + ['NULL'] * others)}), ".encode()
+        end = f" OFFSET 1) AS given {after}".encode()
+        return db.raw.execute(start + cells.values_text(text.split(b"\n")[:-1]) + end).fetchall()

@@ -1,0 +1,89 @@
+"""KeyTimes: the event time of each key of a node in memory, and the marks of its deleted keys. See `rule.py`.
+
+A snapshot is `{"times": [(key, time), …], "deleted": [(key, time), …], "horizon": time}`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from heapq import heapify, heappop, heappush
+from math import inf
+from operator import itemgetter
+from typing import Any
+
+from streamweave_lab.errors import NoEventTimeError
+from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.values.node_warnings import warn_once
+from streamweave_lab.operators.keyed.dealing import Deal
+from streamweave_lab.operators.keyed.table import KeyedTable
+from streamweave_lab.operators.newest.order_watch import ARRIVAL_ORDER, time_field_of
+from streamweave_lab.operators.newest.rule import UNKNOWN_TIME, counts
+
+NO_ITEM = object()
+"""Stands for the stored item of a key that has none."""
+
+
+class KeyTimes:
+    """The times of one open node. `state` is a snapshot to continue from, or empty."""
+
+    def __init__(self, node: Node, keep_deletes: int, state: dict[str, Any]) -> None:
+        self._name = node.name
+        self._field = time_field_of(node)
+        self._keep_deletes = keep_deletes
+        self.times = KeyedTable(dict(state.get("times", ())), form="items")
+        self.deleted = KeyedTable(dict(state.get("deleted", ())), form="items")
+        self._horizon: float = state.get("horizon", -inf)
+        self._sort_marks()
+
+    def counts(self, key: Any, item: Any, time: float | None, stored: Any, *, deletes: bool) -> bool:
+        """Return whether an item replaces the `stored` one of its key. Raises: NoEventTimeError, ValueError."""
+        if time is None:
+            raise NoEventTimeError(self._name)
+        known = (self.deleted if stored is NO_ITEM else self.times).values.get(key)
+        if known is None and stored is not NO_ITEM:
+            known = self._time_in(stored, item, time)
+        return counts(time, known, self._horizon, deletes=deletes)
+
+    def note(self, key: Any, time: Any, *, deletes: bool) -> None:
+        """Remember the time of an item that counts."""
+        time = float(time)  # it may carry a watermark
+        self.deleted.remove(key)
+        if not deletes:
+            self.times.set(key, time)
+            return
+        self.times.remove(key)
+        self.deleted.set(key, time)
+        self._marks_made += 1
+        heappush(self._marks, (time, self._marks_made, key))
+        while len(self.deleted) > self._keep_deletes:
+            oldest, _, its_key = heappop(self._marks)
+            if self.deleted.values.get(its_key) == oldest:
+                self.deleted.remove(its_key)
+                self._horizon = max(self._horizon, oldest)
+        if len(self._marks) > 2 * len(self.deleted):
+            self._sort_marks()
+
+    def snapshot(self) -> dict[str, Any]:
+        """Return the state, with its two tables."""
+        return {"times": self.times, "deleted": self.deleted, "horizon": self._horizon}
+
+    def _sort_marks(self) -> None:
+        self._marks = [(time, number, key) for number, (key, time) in enumerate(self.deleted.values.items())]
+        """A heap, the oldest first. It may still have the marks of keys that have changed since."""
+        heapify(self._marks)
+        self._marks_made = len(self._marks)
+
+    def _time_in(self, stored: Any, item: Any, time: float) -> float:
+        """Return the time of an item that a run by arrival has stored. The new item shows whether its field has it."""
+        if self._field and self._field.of(item) in (time, None) and (known := self._field.of(stored)) is not None:
+            return known
+        warn_once(ARRIVAL_ORDER, UNKNOWN_TIME)
+        return -inf
+
+
+def dealt_times(states: Sequence[dict[str, Any]], deal: Deal) -> dict[int, Any]:
+    """Redistribute snapshots among shards."""
+    times = deal.lists((state.get("times", ()) for state in states), itemgetter(0))
+    deleted = deal.lists((state.get("deleted", ()) for state in states), itemgetter(0))
+    horizon = max(state.get("horizon", -inf) for state in states)
+    return {shard: {"times": times[shard], "deleted": deleted[shard], "horizon": horizon} for shard in deal.shards}
