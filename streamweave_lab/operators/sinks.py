@@ -13,7 +13,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
 from copy import copy
-from operator import itemgetter
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic, cast, overload
 
@@ -179,7 +178,11 @@ class Latest(Sink[T], KeepsNewest, Tabular, TakesColumns, Generic[T]):
     """None until a run opens the sink."""
 
     def __init__(
-        self, name: str, key: Callable[[T], Hashable] | Names | None = None, *, expire_after: Duration | None = None,
+        self,
+        name: str,
+        key: Callable[[T], Hashable] | Names | None = None,
+        *,
+        expire_after: Duration | None = None,
         expire_by: ExpireBy = "clock",
         newest: Newest = "arrival",
         delete: Callable[[T], object] | str | None = None,

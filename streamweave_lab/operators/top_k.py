@@ -57,7 +57,14 @@ class Ranking(NamedTuple, Generic[K, T]):
     items: tuple[T, ...]
 
 
-class TopK(Step[I_contra, Ranking[K, I_contra]], KeepsNewest, KeyedOnColumns, SendsRunningResults, Tabular, Generic[I_contra, K]):
+class TopK(
+    Step[I_contra, Ranking[K, I_contra]],
+    KeepsNewest,
+    KeyedOnColumns,
+    SendsRunningResults,
+    Tabular,
+    Generic[I_contra, K],
+):
     """Keeps the `k` items with the greatest `by(item)` for each key, and sends each new `Ranking(key, items)`.
 
         sw.TopK("longest", 3, lambda flight: flight.distance, key=lambda flight: flight.carrier)
@@ -143,7 +150,9 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], KeepsNewest, KeyedOnColumns, Se
         self._set_key_expiry(expire_after, expire_by)
         self._set_newest(newest, delete, keep_deletes)
         if unique is None and not self._newest_rule.is_plain:
-            raise GraphError(f"{self!r}: newest= and delete= need to know which item is replaced; name that with unique=")
+            raise GraphError(
+                f"{self!r}: newest= and delete= need to know which item is replaced; name that with unique="
+            )
         self._set_final(final)
         self._k = k
         self._key = key or no_key
@@ -167,7 +176,12 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], KeepsNewest, KeyedOnColumns, Se
     def _ranked_state(self) -> State:
         if self._unique is None:
             return keyed_state(self, gathers=self._key is not no_key)
-        return State(lambda: len(self._newest), "item", None if self._idle_key_seconds else "give it expire_after=", self._idle_key_seconds or 0.0)
+        return State(
+            lambda: len(self._newest),
+            "item",
+            None if self._idle_key_seconds else "give it expire_after=",
+            self._idle_key_seconds or 0.0,
+        )
 
     def opened(self) -> None:
         """Start without keys."""
@@ -181,7 +195,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], KeepsNewest, KeyedOnColumns, Se
         self._tie_breaker = 0
         self._unsent_rankings: list[tuple[Ranking[Any, Any], Any]] = []
         """With `unique`: the changed rankings of this turn, each with its event time."""
-        self._last_item_time = -inf
+        self._last_item_time: float | None = None
         self._begin_with_times({})
 
     def on_batch(self, port: str, batch: Batch) -> None:
@@ -376,8 +390,8 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], KeepsNewest, KeyedOnColumns, Se
         """Return the event time of the ranking that an idle player leaves. It is not behind the watermark."""
         if self._event_expiry:
             return self._event_expiry.deadline_of(pair)
-        time = max(self._last_item_time, getattr(self._outbox, "frontier", -inf))
-        return time if time > -inf else None
+        frontier: float = getattr(self._outbox, "frontier", -inf)
+        return frontier if frontier > -inf else self._last_item_time
 
     def _timers_of(self, key: Any) -> Iterable[Due]:
         timers_of = super()._timers_of

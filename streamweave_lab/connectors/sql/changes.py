@@ -88,10 +88,12 @@ class Changes(ABC, Generic[D]):
         if (field := self._field) is None:
             return False
         self._columns = self._columns_of(db, self._name)
-        given = [(*self._destination.key_cells(row), index) for index, row in enumerate(rows)]
+        given: list[Row] = [(*self._destination.key_cells(row), index) for index, row in enumerate(rows)]
         columns = ", ".join(f"t.{quote(name)}" for name in field.names)
         select = f"SELECT {self._after_key(1, 'BIGINT')}, {columns} FROM"
-        for index, *values in self._query(db, select, given, f"JOIN {self._table} AS t ON {self._match('t', self._key)}"):
+        for index, *values in self._query(
+            db, select, given, f"JOIN {self._table} AS t ON {self._match('t', self._key)}"
+        ):
             stored = field.of(dict(zip(field.names, values, strict=True)))
             new = field.of(self._destination.item(rows[index]))
             if stored is not None and new is not None and new + 0.5 < stored:  # a column may round to seconds
@@ -143,7 +145,7 @@ class Changes(ABC, Generic[D]):
         select = f"SELECT {', '.join([*columns, *(f't.{quote(name)}' for name in names)])} FROM"
         joins = f"LEFT JOIN {self._times} AS times ON {self._match('times', self._numbered)} {self._join_table()}"
         known: list[float | None] = [None] * len(keys)
-        given = [(*key, index) for index, key in enumerate(keys)]
+        given: list[Row] = [(*key, index) for index, key in enumerate(keys)]
         for index, time, is_deleted, is_there, is_ours, *values in self._query(db, select, given, joins):
             if is_there and not is_ours:
                 known[index] = self._time_in(dict(zip(names, values, strict=True)), time)
@@ -166,7 +168,9 @@ class Changes(ABC, Generic[D]):
         values = f"{self._after_key(1, 'DOUBLE PRECISION')}, {self._after_key(2, 'INTEGER')}"
         insert = f"INSERT INTO {self._times} SELECT {keys}, {values}, {_seen(self._time_columns())} FROM"
         replace = on_conflict(("time", "deleted", "seen"), self._numbered)
-        stored = self._query(db, insert, times, f"{self._join_table()} WHERE TRUE{replace} RETURNING {listed(self._numbered)}")
+        stored = self._query(
+            db, insert, times, f"{self._join_table()} WHERE TRUE{replace} RETURNING {listed(self._numbered)}"
+        )
         if len(set(map(repr, stored))) < len(stored):
             raise ValueError(_TWO_SPELLINGS)
 
@@ -177,7 +181,9 @@ class Changes(ABC, Generic[D]):
             return
         self._deletes_until_cleanup = 1 + self._rule.keep_deletes // 100
         marks = f"FROM {self._times} WHERE deleted = 1"
-        if found := db.execute(f"SELECT time {marks} ORDER BY time DESC LIMIT 1 OFFSET {self._rule.keep_deletes}").fetchone():
+        if found := db.execute(
+            f"SELECT time {marks} ORDER BY time DESC LIMIT 1 OFFSET {self._rule.keep_deletes}"
+        ).fetchone():
             db.execute(f"DELETE {marks} AND time <= ?", found)
             raising = f"{on_conflict(['horizon'], ['name'])} WHERE excluded.horizon > h.horizon"
             db.execute(f"INSERT INTO {self._horizons} AS h VALUES (?, ?){raising}", (self.times_name, *found))

@@ -30,14 +30,14 @@ from streamweave_lab.connector_base.json_values import values_of, with_types
 from streamweave_lab.connector_base.lineage import GivenUp, TakenBack
 from streamweave_lab.connector_base.undoable import Undoable
 from streamweave_lab.connectors.sql.changes import HORIZONS, Changes, is_change
-from streamweave_lab.operators.newest.order_watch import SAMPLED, OlderItemWatch
-from streamweave_lab.operators.newest.rule import is_deletion
 from streamweave_lab.connectors.sql.sink import TableSink
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.fields.fields import warn_of_hidden_fields
 from streamweave_lab.graph.items.item_fields import fields_of
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
 from streamweave_lab.graph.values.node_warnings import current_node_warnings
+from streamweave_lab.operators.newest.order_watch import SAMPLED, OlderItemWatch
+from streamweave_lab.operators.newest.rule import is_deletion
 from streamweave_lab.showing import show
 from streamweave_lab.state.stores.database import Database
 

@@ -5,7 +5,7 @@ A snapshot is `{"times": [(key, time), …], "deleted": [(key, time), …], "hor
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from heapq import heapify, heappop, heappush
 from math import inf
 from operator import itemgetter

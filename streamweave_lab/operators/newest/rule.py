@@ -47,7 +47,9 @@ class NewestRule(NamedTuple):
         if type(keep_deletes) is not int or keep_deletes < 1:
             raise GraphError(f"{node!r}: keep_deletes must be a number of keys, 1 or more, not {show(keep_deletes)}")
         picker(node, "delete", delete)  # it refuses settings, which these nodes do not bind
-        return cls(newest == "event_time", None if delete is None else predicate_of(node, "delete", delete), keep_deletes)
+        return cls(
+            newest == "event_time", None if delete is None else predicate_of(node, "delete", delete), keep_deletes
+        )
 
     @property
     def is_plain(self) -> bool:
@@ -76,6 +78,6 @@ def counts(time: float, known: float | None, horizon: float, *, deletes: bool) -
     if time < horizon and not deletes:
         raise ValueError(
             "the item is older than deletions that were forgotten, so it might bring a deleted key back; connect the "
-            "port error to set such items aside, or send all changes to a new table or node with a greater keep_deletes="
+            "port error to set it aside, or send all changes to a new table or node with a greater keep_deletes="
         )
     return time >= horizon

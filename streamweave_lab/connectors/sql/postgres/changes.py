@@ -55,7 +55,9 @@ class PostgresChanges(Changes[Statements]):
         types = self._destination.target.types(db, self._key) + [""] * others
         text = cells.copy_text(fitted(given, types), [*map(cells.kind_of, types)], db.raw.info.timezone)
         # A first row gives the others their types. A cast would cut a long key short, and so find another row.
-        typed = [f"(SELECT {quote(name)} FROM {self._table} LIMIT 0)" if self._columns else "NULL" for name in self._key]
+        typed = [
+            f"(SELECT {quote(name)} FROM {self._table} LIMIT 0)" if self._columns else "NULL" for name in self._key
+        ]
         start = f"{before} (VALUES ({', '.join(typed + ['NULL'] * others)}), ".encode()
         end = f" OFFSET 1) AS given {after}".encode()
         return db.raw.execute(start + cells.values_text(text.split(b"\n")[:-1]) + end).fetchall()

@@ -98,7 +98,9 @@ class SQLiteTable(TableSink):
         check_folder(self, self.path)
 
     def __streamweave_facts__(self) -> Facts:
-        return self._newest_rule.added_to(Facts(reads=(), file=self.path, replaces_by=self.key, by_arrival=bool(self.key)))
+        return self._newest_rule.added_to(
+            Facts(reads=(), file=self.path, replaces_by=self.key, by_arrival=bool(self.key))
+        )
 
     def in_the_way(self) -> str:
         """Return why a run that is not resumed cannot write here, or ""."""
