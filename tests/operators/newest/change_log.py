@@ -85,7 +85,7 @@ def main(kind, where, store, kill_at):
     for log in [shuffled()[: int(kill_at) - 50], shuffled()][int(kill_at) < 0 :]:
         graph = graph_of(log, node, sw.Map("fuse", fuse), every=0.001)
         run = graph.run_to_end(store=store, resume=True, at_end="suspend")
-    print(json.dumps([run.status().node("sink").items_in["in"], [] if where else kept(run["sink"])]))
+    sys.stdout.write(json.dumps([run.status().node("sink").items_in["in"], [] if where else kept(run["sink"])]))
 
 
 if __name__ == "__main__":

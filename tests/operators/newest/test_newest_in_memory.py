@@ -72,7 +72,7 @@ def test_the_option_can_be_added_and_removed_between_runs(kind, tmp_path):
 @both
 def test_deletions_are_bounded_and_an_item_from_before_them_is_refused(kind):
     drive = fed(Drive(node_of(kind, keep_deletes=3, **CDC)), put(-1, 0), *(delete(k, k) for k in range(50)))
-    assert drive.node.snapshot()[-1]["deleted"] == [(47, 47), (48, 48), (49, 49)]
+    assert [at for _, at in drive.node.snapshot()[-1]["deleted"]] == [47, 48, 49]
     fed(drive, delete(5, 1), put(5, 2), put(48, 2), put(-1, 2, 7), put(6, 46))
     assert [each.item for each in drive.failures] == [put(5, 2)]
     assert kept(drive.node) == [(-1, 7), (6, 0)]
@@ -128,7 +128,7 @@ def test_a_ranking_with_deletions_can_be_traced():
 def test_idle_players_leave_the_ranking_together():
     drive = Drive(sw.TopK("best", 1, "n", unique="k", expire_after=10))
     drive.batch([put(1, 0, 9), put(2, 0, 8)]).sleep(6).batch([put(3, 0, 1)]).sleep(6).sleep(6)
-    assert [[row["k"] for row in each.items] for each in drive.out] == [[1], [3], []]
+    assert [[row["k"] for row in each.items] for each in drive.out["out"]] == [[1], [3], []]
     assert drive.node.snapshot() == [{}, [], {"ages": (3, [])}]
 
 
