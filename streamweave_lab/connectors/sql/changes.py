@@ -74,7 +74,7 @@ class Changes(ABC, Generic[D]):
 
     def forget(self, db: D) -> None:
         """Forget all times and deletions, because the table begins anew."""
-        if horizons := self._destination._bookkeeping(db, HORIZONS):
+        if horizons := self._destination._bookkeeping(db, HORIZONS, rights="SELECT, DELETE"):
             db.execute(f"DELETE FROM {horizons} WHERE name = ?", (self.times_name,))
             self._remove_times(db)
 
@@ -155,7 +155,8 @@ class Changes(ABC, Generic[D]):
 
     def _time_in(self, row: dict[str, Any], recorded: float | None) -> float:
         """Return the time of a row that another program may have written."""
-        if (field := self._field) and (time := field.of(row)) is not None:
+        field = self._field
+        if field and (time := field.of(row)) is not None:
             return time
         if recorded is None and not self._has_warned:
             self._has_warned = True

@@ -165,8 +165,9 @@ class OlderItemWatch:
         if self._keys:
             self._recent.update(zip(self._keys, self._times, strict=True))
             self._keys, self._times = [], []
-        if len(self._recent) > _REMEMBERED:
-            self._earlier, self._recent = self._recent, {}
+        if len(self._recent) > _REMEMBERED + SAMPLED:
+            # Some keys stay for ever. Otherwise a long backfill would push each key out before it gets there.
+            self._earlier, self._recent = self._recent, dict(islice(self._recent.items(), SAMPLED))
         recent, earlier = self._recent, self._earlier
         for key, time in zip(keys, times, strict=True):
             if time < (recent[key] if key in recent else earlier.get(key, time)):

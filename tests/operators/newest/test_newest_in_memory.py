@@ -6,9 +6,11 @@ import pandas as pd
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.connectors import CSV, SQLiteTable
 from streamweave_lab.errors import GraphError, NoEventTimeError
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.testing import Drive
+from tests.connectors.tables import Table
 from tests.operators.newest.change_log import (
     CDC,
     answer,
@@ -117,6 +119,29 @@ def test_behind_running_totals_the_warning_is_for_event_time(newest):
     totals = sw.Reduce("totals", {"n": sw.count()}, key="k")
     run = graph_of([put(1, 9), put(1, 3)], node_of("latest", newest=newest), totals).run_to_end()
     assert ["totals" in each for each in warnings_in(run)] == [True] * (newest == "event_time")
+
+
+def test_a_backfill_of_more_keys_than_the_watch_remembers_warns(monkeypatch):
+    monkeypatch.setattr("streamweave_lab.operators.newest.order_watch._REMEMBERED", 10)
+    monkeypatch.setattr("streamweave_lab.operators.newest.order_watch.SAMPLED", 2)
+    drive = Drive(node_of("latest"))
+    for row in [put(k, at) for at in (9, 1) for k in range(200)]:
+        fed(drive, row)
+    assert len(drive.events) == 1
+
+
+@both
+@pytest.mark.long
+async def test_a_large_log_in_a_csv_file_ends_as_in_duckdb_on_workers(kind, tmp_path):
+    log = shuffled(4000)
+    pd.DataFrame(log).to_csv(tmp_path / "log.csv", index=False)
+    source = CSV("log", tmp_path / "log.csv", time="at", types="guess")
+    path = source >> node_of(kind, **CDC)
+    table = SQLiteTable("table", tmp_path / "rows.db", "t", key="k", **CDC)
+    run = sw.Graph("g", path if kind == "latest" else path >> sw.Count("sent"), source >> table).start(workers=2)
+    await run.done()
+    assert kept(run["sink"]) == answer(log)
+    assert Table(SQLiteTable, table.path).execute("SELECT k, n FROM t ORDER BY k") == answer(log)
 
 
 def test_a_ranking_with_deletions_can_be_traced():
