@@ -296,7 +296,7 @@ class Alignment:
 
     def __init__(self, inputs: Sequence[Channel]) -> None:
         self._inputs = inputs
-        self._barrier: Barrier | None = None
+        self.barrier: Barrier | None = None
         """The barrier for which some inputs are held."""
         self._suspended: Barrier | None = None
         """A last barrier that only suspends the run, if an input has brought one."""
@@ -314,10 +314,10 @@ class Alignment:
                 self._suspended = barrier
         else:
             channel.held = True
-            self._barrier = barrier
+            self.barrier = barrier
         if not all(channel.ended or channel.held for channel in self._inputs):
             return None
-        met = self._barrier
+        met = self.barrier
         self.release()
         # If one input was suspended, the node must not finish, even if another input has really ended.
         if self.ended:
@@ -328,4 +328,4 @@ class Alignment:
         """Let all inputs be read again, because the node meets their barrier."""
         for each in self._inputs:
             each.held = False
-        self._barrier = None
+        self.barrier = None

@@ -99,8 +99,10 @@ class OvertakingRunner(KeepingRunner):
         if not (has_barrier and self._expects_barrier) or self.stopper.has_stopped:
             return None
         core = self.core
-        # The core knows the barrier also after the end of the input, when no edge brings it.
-        barrier = core.awaited if self.index in core.missing else core.suspension
+        barrier = self.alignment.barrier if self.alignment else None
+        barrier = barrier or next((each for _, each in self._barriers() if not each.last), None)
+        if barrier is None:  # after the end of the input, no edge brings further barriers
+            barrier = core.awaited if self.index in core.missing else core.suspension
         if barrier is None or barrier is self._refused or barrier.config is not None:
             return None
         is_saved = core.needs_final_snapshots if barrier.last else barrier.snapshot
