@@ -64,6 +64,7 @@ OTHER_NUMBERS = {"base", "exponent", "speed", "share", "shares", "ge", "gt", "le
 NO_DURATIONS = {
     "Call.__init__ backoff",  # a factor
     "Call.__init__ rate",  # calls a second
+    "Rate.__init__ limit",  # calls or costs a second
     "HTTP.__init__ start",  # a cursor
     "Kafka.__init__ start",  # a moment
     "Redis.__init__ start",  # a moment

@@ -19,6 +19,10 @@ def graph_of(f):
 
 
 if __name__ == "__main__":
-    with as_earlier_host(), packing(sys.argv[1], "results"), closing(sw.SqliteStore("state.db")) as store:
-        with suppress(sw.errors.RunFailedError):
-            graph_of(lambda row: 1 / (row["n"] - FAILED)).run_to_end(store=store)
+    with (
+        as_earlier_host(),
+        packing(sys.argv[1], "results"),
+        closing(sw.SqliteStore("state.db")) as store,
+        suppress(sw.errors.RunFailedError),
+    ):
+        graph_of(lambda row: 1 / (row["n"] - FAILED)).run_to_end(store=store)

@@ -18,14 +18,13 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.channel import Channel
-from streamweave_lab.engine.core.runners.calls.caller import Caller
+from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_by
 from streamweave_lab.engine.core.runners.calls.runner import _LONG_WAIT_SECONDS
 from streamweave_lab.engine.starting.calling_thread import running_loop_set_aside
 from streamweave_lab.engine.timers import sleep_until
 from streamweave_lab.engine.tracing.runners import Recorded
 from streamweave_lab.errors import CallTimeoutError, user_failure
 from streamweave_lab.graph.batch import Barrier, Batch
-from streamweave_lab.operators.calls.failures import wait_asked_by
 from streamweave_lab.operators.calls.pacing import Costs, pacing_of
 from streamweave_lab.operators.values.originals import Original
 from streamweave_lab.showing import duration, printable_line

@@ -25,8 +25,8 @@ from streamweave_lab.operators.calls.rate import Rate
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.showing import how_many, show
 
-_ABOUT_THE_ACCOUNT = (401, 402, 407)
-"""HTTP statuses for which no item is to blame: Unauthorized, Payment Required, Proxy Authentication Required."""
+_NOT_ABOUT_ITEMS = (401, 402, 407, 429, 503, 529)
+"""HTTP statuses for which no item is to blame: the key or the account is wrong, or the server is overloaded."""
 
 
 class Call(Step[I_contra, O_co], Attempting):
@@ -48,7 +48,7 @@ class Call(Step[I_contra, O_co], Attempting):
       that is not full is sent after `wait`. If its call fails, all its items fail.
     - `split`: a batch that fails is halved, until only its bad items are refused. One bad item in 64 takes 12 further
       calls. A batch first uses its `attempts` if `errors` selects the error, or without `errors` if it is transient.
-      Each half has all attempts again. The HTTP statuses 401, 402 and 407 refuse the whole batch.
+      Each half has all attempts again. The HTTP statuses 401, 402, 407, 429, 503 and 529 never halve a batch.
     - `attempts`: the most calls for one item. The item then leaves by `error` with its last failure. While an item
       waits for a retry, calls continue for about 1,000 later items, whose results wait.
     - `delay`, `backoff`, `max_delay`: the first wait is `delay`, and each further one is `backoff` times as long, up to
@@ -122,7 +122,8 @@ class Call(Step[I_contra, O_co], Attempting):
         if split and batch is None:
             raise GraphError(f"{self!r}: split=True halves a batch that fails, so it needs batch=")
         self._splits_batches = split
-        limits = rate if isinstance(rate, list | tuple) else [] if rate is None else [rate]
+        given = rate if isinstance(rate, list | tuple) else [rate]
+        limits = [each for each in given if each is not None]
         self._shared_rates = tuple(dict.fromkeys(each for each in limits if isinstance(each, Rate)))
         try:
             self.rate = min((parse_rate(each) for each in limits if not isinstance(each, Rate)), default=None)
@@ -161,7 +162,7 @@ class Call(Step[I_contra, O_co], Attempting):
     def _after_failure(self, error: BaseException, attempts_made: int, items: int) -> float | Literal["halve"] | None:
         """Count a failed call. Return the seconds until the next attempt, "halve", or None to refuse its items."""
         may_halve = self._splits_batches and items > 1 and not isinstance(error, NotAwaitedError)
-        if not may_halve or status_of(error) in _ABOUT_THE_ACCOUNT:
+        if not may_halve or status_of(error) in _NOT_ABOUT_ITEMS:
             return self._wait_after(error, attempts_made)
         if self._errors == (Exception,) and not transient(error):  # the halves are its further attempts
             attempts_made = self._attempts

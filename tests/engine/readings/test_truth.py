@@ -181,6 +181,8 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "workers_lost": None,
         "out_of_order": None,
         "failed_attempts": None,
+        "reused_results": None,
+        "repeated_calls": None,
         "limited_by": None,
         "call_duration": None,
         "latency": None,

@@ -328,9 +328,10 @@ def test_a_bad_argument_is_named(option):
 @pytest.mark.parametrize("batch", [None, 4])
 def test_a_trace_really_calls_the_function_at_its_rate(batch):
     service = Service(0, lambda n, _: 2 in np.ravel(n) and busy())
+    rows = [1, 4, 5, 6, 2, 7, 8, 9, 3] if batch else [1, 2, 3]  # 1, 2 and 3 are in different calls
 
     async def in_a_notebook():
-        return job(lambda n: service.ask(n), [1, 2, 3], batch=batch, rate="100/s", attempts=2, delay=0.001).trace()
+        return job(lambda n: service.ask(n), rows, batch=batch, rate="100/s", attempts=2, delay=0.001).trace()
 
     began = time.monotonic()
     trace = asyncio.run(in_a_notebook())

@@ -81,6 +81,12 @@ def test_a_batch_is_not_halved_for_a_passing_outage_or_a_wrong_key(status, sizes
     assert [*map(len, service.arguments)] == sizes
 
 
+def test_an_overloaded_server_gets_no_halves():
+    service = Service(fails=lambda *_: answered(429))
+    assert len(ended(job(service.ask, range(8), batch=8, split=True, attempts=2))["bad"].items) == 8
+    assert len(service.times) == 2
+
+
 def test_the_halves_get_their_rows_as_they_came():
     async def ask(rows):
         return [10 // row.pop("n") for row in rows]

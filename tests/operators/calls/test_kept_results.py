@@ -242,6 +242,19 @@ def test_a_suspend_waits_for_no_retry(size, delay, inputs, tmp_path):
     assert run_virtual(main())["out"].count == shop.paid.total() == size * inputs
 
 
+def test_a_suspend_waits_only_for_the_slow_calls_that_are_under_way(tmp_path):
+    shop = Shop(seconds=lambda: 25)
+    graph = sw.Graph("job", table(40) >> sw.Call("call", shop.label, concurrency=4) >> sw.Count("out"))
+
+    async def main():
+        run = graph.start(store=tmp_path / "state.db")
+        await asyncio.sleep(51)
+        assert (await run.suspend()).committed
+        return await until_over(graph.start(store=tmp_path / "state.db", resume=True))
+
+    assert run_virtual(main())["out"].count == shop.paid.total() == 40
+
+
 def test_checkpoints_save_the_results_behind_a_retry_and_the_node_stays_bounded(tmp_path):
     shop = Shop(lambda row: row["id"] == 3 and KeyError())
     call = sw.Call("call", shop.label, concurrency=16, attempts=1000, backoff=1)

@@ -1,16 +1,22 @@
-"""Make one attempt of a Call, on the event loop or in a thread."""
+"""Make one attempt of a Call, on the event loop or in a thread, and read from its error how long to stay away."""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
+from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
 from inspect import isawaitable
+from itertools import product
 from typing import Any
 
+from streamweave_lab.config.tuning import number_or_text
 from streamweave_lab.connector_base.own_thread import OwnThread
+from streamweave_lab.durations import seconds_above_zero
 from streamweave_lab.operators.calls.call import Call
 from streamweave_lab.operators.function_base import is_async
+from streamweave_lab.showing import error_chain
 
 
 class Caller:
@@ -58,3 +64,23 @@ class Caller:
         """End each thread as soon as its call has returned."""
         for thread in self.threads:
             thread.release()
+
+
+def wait_asked_by(error: BaseException) -> float:
+    """Return the seconds of Retry-After in an error, or in one that has caused it; 0 if there are none."""
+    from streamweave_lab.connector_base.http_rules import retry_after  # slow to import
+
+    readers: tuple[Callable[[Any], Any], ...] = (
+        lambda each: number_or_text(value) if isinstance(value := each.retry_after, str) else value,
+        lambda each: retry_after(_titled(each.headers)),  # urllib and aiohttp
+        lambda each: retry_after(_titled(each.response.headers)),  # requests, httpx and the clients built on them
+        lambda each: retry_after(_titled(each.response["ResponseMetadata"]["HTTPHeaders"])),  # botocore
+    )
+    for cause, read in product(error_chain(error), readers):
+        with suppress(Exception):  # the error may lack the attribute, or have anything in it
+            return seconds_above_zero("", "", read(cause))
+    return 0.0
+
+
+def _titled(headers: Any) -> dict[str, str]:
+    return {name.title(): str(value) for name, value in headers.items()}

@@ -32,7 +32,7 @@ class KeepingRunner(AsyncRunner):
         super().__init__(core, index, node)
         self._kept = KeptResults()
         self._next_number = 0
-        self._keys: dict[_Slot, Key] = {}
+        self._noted_items: dict[_Slot, Key] = {}
         """The items whose results will be noted, as they were before their first call."""
         self.may_go_back = False
         """Whether a resume can bring items again that have left the node."""
@@ -60,9 +60,10 @@ class KeepingRunner(AsyncRunner):
     def take_over_results(self, marks: Mapping[str, Any], later: list[Any] | None) -> None:
         """Take the results in the node's snapshot, or the `later` ones if the run has gone back from there."""
         self._next_number = marks.get(PASSED, 0)
-        results = [Result(*each) for each in (marks.get(RESULTS, ()) if later is None else later)]
-        if later is not None:  # the run may have gone back just to get the results of a corrected function
-            results = [each for each in results if each.version == self._version]
+        if later is None:
+            results = [*map(Result._make, marks.get(RESULTS, ()))]
+        else:  # the run may have gone back just to get the results of a corrected function
+            results = [each for each in map(Result._make, later) if each.version == self._version]
         self._kept = KeptResults(results, self._next_number)
         name = self.node.name
         usable = [each for each in self._kept.all_unused(0) if each.value is not None]
@@ -105,13 +106,13 @@ class KeepingRunner(AsyncRunner):
     def _note_items(self, slots: list[_Slot]) -> bool:
         """Note the items of a first attempt, which may change them. Return whether their results will be noted."""
         if is_noted := self.may_go_back and self._kept.has_room():
-            self._keys.update((slot, key_of(slot.item)) for slot in slots)
+            self._noted_items.update((slot, key_of(slot.item)) for slot in slots)
         return is_noted
 
     def _note_outcomes(self, slots: list[_Slot]) -> None:
         """Note the results of these items now, because later nodes may change them."""
         for slot in slots:
-            if (key := self._keys.pop(slot, None)) is not None and slot.error is None:
+            if (key := self._noted_items.pop(slot, None)) is not None and slot.error is None:
                 self._kept.note(result_of(slot.position, key, self._version, slot.result, in_memory=False), key.size)
 
     @property

@@ -17,13 +17,12 @@ from typing import Any
 from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.interfaces import Timer, Turns
 from streamweave_lab.engine.core.runners.async_node import _Slot
-from streamweave_lab.engine.core.runners.calls.caller import Caller
+from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_by
 from streamweave_lab.engine.core.runners.calls.overtaking import OvertakingRunner
 from streamweave_lab.engine.core.runners.node import _TICK
 from streamweave_lab.engine.starting.virtual_time import really_sleep_during, really_wait
 from streamweave_lab.errors import user_failure
 from streamweave_lab.operators.calls.call import Call
-from streamweave_lab.operators.calls.failures import wait_asked_by
 from streamweave_lab.operators.calls.pacing import Costs, Pacing, pacing_of
 from streamweave_lab.operators.values.originals import Original, is_mutable
 from streamweave_lab.operators.values.value_shapes import SCALARS
@@ -88,6 +87,7 @@ class CallRunner(OvertakingRunner):
         """The most calls at once. After a Retry-After it begins at 1, or the same burst would be refused again."""
         self._last_retry = -inf
         self._waits_long = False
+        self._has_slow_calls = False
         self._full_at = self._paced_until = -inf
         """When all workers last had a call, and when a free one last waited for the rate."""
         self._batch_due: float | None = None
@@ -145,8 +145,10 @@ class CallRunner(OvertakingRunner):
 
     @property
     def is_stuck(self) -> bool:
-        """Whether an item must wait long, or a retry holds up a suspend or many results."""
-        return self._waits_long or self._is_held_up_by_retry or bool(self._resting and self.core.suspension)
+        """Whether an item must wait long, a retry holds up many results, or a suspend would wait for further calls."""
+        if self.core.suspension is not None and (self._resting or (self._queued and self._has_slow_calls)):
+            return True
+        return self._waits_long or self._is_held_up_by_retry
 
     def room(self) -> int:
         """Return how many more items may be taken in. A stuck node takes more, to get at a barrier behind them."""
@@ -339,10 +341,12 @@ class CallRunner(OvertakingRunner):
             super()._time_out(slot)
 
     def _end_call(self, attempt: Any) -> None:
+        now = self.core.clock.now()
         if len(self._begun) >= self.slot_count and self._pace is not None:
-            self._full_at = self.core.clock.now()
+            self._full_at = now
         del self._begun[attempt]
-        if self.core.clock.now() + _TICK >= self._away_until:
+        self._has_slow_calls |= now - attempt.began > _LONG_WAIT_SECONDS
+        if now + _TICK >= self._away_until:
             self._slow_start_calls += 1
         if attempt.error is not None and self._keeps_originals:
             self._undo_changes(attempt)
@@ -353,7 +357,7 @@ class CallRunner(OvertakingRunner):
                 slot.error = attempt.error
                 slot.done = True
                 self._costs.pop(slot, None)
-            if self._keys:
+            if self._noted_items:
                 self._note_outcomes(attempt.members)
         self._begin_calls()
         super()._end_call(attempt)
