@@ -226,6 +226,7 @@ class _Windows(Lineage):
         if self._is_new:
             self._is_new = False
             (step,) = self.present
+            self.node._use_key(key, step.time)  # an idle pane closes before this item has a place
             entries = self._entries.setdefault(key, [])
             entry = (self._place(key, step.time or 0.0, entries), step.index, step)
             insort(entries, entry)
@@ -279,6 +280,7 @@ class _Running(Lineage):
 
     def _read_key(self, item: Any) -> Any:
         self._key = self._key_function(item)
+        self.node._use_key(self._key, self.present[0].time)  # this item may make the key expire
         if self._key not in self.node._values:
             self._memory[self._key] = []
         return self._key

@@ -27,7 +27,7 @@ from tests.operators.keyed.idle_model import (
 
 pytestmark = pytest.mark.filterwarnings("ignore:(?s).*(behind the watermark|late)")
 SEEDS = [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 12))]
-DISORDERS = [LAG]
+DISORDERS = [LAG, 4 * LAG]
 
 
 def rows_of(*timed_keys):
@@ -184,3 +184,33 @@ def test_a_row_that_is_too_late_for_any_item_leaves_by_late():
     items = sw.Replay("items", [], time="at") >> node >> sw.Count("out")
     run = sw.Graph("job", items, source >> node.table, node.late >> sw.Collect("late")).run_to_end()
     assert [row["key"] for row in run["late"].items] == ["c"]
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_deduplicate_finds_the_same_late_items_with_expiry(seed):
+    rows, node = random_rows(seed, disorder=12), sw.Deduplicate("node", "key", 10, **BY_EVENT_TIME)
+    first, *others = every_run(lambda **options: job(rows, node, **options), seed)
+    plain = job(rows, sw.Deduplicate("node", "key", 10)).run_to_end()
+    assert first.status().node("node").late == plain.status().node("node").late > 0
+    assert all(unordered(run["out"].items) == unordered(first["out"].items) for run in others)
+
+
+def test_keys_that_expire_within_a_batch_make_room():
+    rows = rows_of(*((n, n) for n in range(200)))
+    assert job(rows, sw.Deduplicate("node", "key", inf, hold=10, **BY_EVENT_TIME)).run_to_end()["out"].items == rows
+
+
+def test_only_a_late_item_that_may_have_lost_its_state_gives_a_warning(recwarn):
+    node = NODES["Reduce"][0](**BY_EVENT_TIME)
+    job(rows_of(("a", 0), ("b", 5), ("a", 1)), node).run_to_end()
+    assert not recwarn
+    job(rows_of(("a", 0), ("b", 9), ("a", 1), ("c", 1)), node).run_to_end()
+    assert ["lag=" in str(each.message) for each in recwarn] == [True]
+
+
+@pytest.mark.parametrize("kind", ["Reduce", "Counting"])
+def test_a_trace_leaves_out_the_items_from_before_an_expiry(kind):
+    (make, model), rows = NODES[kind], random_rows(1, disorder=8, many=40)
+    trace = job(rows, make(**BY_EVENT_TIME)).trace()
+    origins = [tuple(row["n"] for row in trace.why(n=n + 1).items) for n in range(len(model(rows)))]
+    assert unordered(origins) == unordered(model(rows))

@@ -21,10 +21,12 @@ from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.watchers.watcher import Process, Watcher
 from streamweave_lab.graph.batch import Batch, plain_times
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import TimeOrigin
+from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.keyed.keyed_step import KeyedStep
 from streamweave_lab.operators.values.exact_time import granularity
 
@@ -44,7 +46,7 @@ class ItemWatermarks:
     def granularity_of(self, node: Node) -> float:
         """Return the seconds between the watermarks at which sources must cut their batches for a node; 0 for never."""
         own = node.window_granularity or 0.0
-        if node.name not in self._needing or node.name not in self.readers:
+        if not isinstance(node, KeyedStep) or node.name not in self._needing or node.name not in self.readers:
             return own
         # A later window has cuts at its ends. They are not enough if this node sends its watermark between them.
         others = (each.window_granularity or own for each in self._graph)
@@ -89,6 +91,8 @@ def needs_each_watermark(node: Node) -> bool:
     """Return whether what a node sends may depend on any watermark between its items."""
     if isinstance(node, KeyedStep) and (node.in_order or users_hook(node, ("on_timer",))):
         return True
+    if isinstance(node, ExpiringNode) and node._expires_by_event_time:
+        return not facts_of(node).sorts  # a node that sorts uses no key behind its watermark
     has_results = bool(node.outputs.keys() - {"error"})
     return has_results and not node.awaits and not node.window_granularity and bool(users_hook(node, ("advanced",)))
 
