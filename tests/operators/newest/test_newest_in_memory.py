@@ -1,5 +1,6 @@
 """Latest and TopK(unique=) keep the newest item of a key, delete keys, and warn of older items."""
 
+import asyncio
 import random
 
 import pandas as pd
@@ -132,14 +133,20 @@ def test_a_backfill_of_more_keys_than_the_watch_remembers_warns(monkeypatch):
 
 @both
 @pytest.mark.long
-async def test_a_large_log_in_a_csv_file_ends_as_in_duckdb_on_workers(kind, tmp_path):
+def test_a_large_log_in_a_csv_file_ends_as_in_duckdb_on_workers(kind, tmp_path):
     log = shuffled(4000)
     pd.DataFrame(log).to_csv(tmp_path / "log.csv", index=False)
     source = CSV("log", tmp_path / "log.csv", time="at", types="guess")
     path = source >> node_of(kind, **CDC)
     table = SQLiteTable("table", tmp_path / "rows.db", "t", key="k", **CDC)
-    run = sw.Graph("g", path if kind == "latest" else path >> sw.Count("sent"), source >> table).start(workers=2)
-    await run.done()
+    graph = sw.Graph("g", path if kind == "latest" else path >> sw.Count("sent"), source >> table)
+
+    async def on_workers():
+        run = graph.start(workers=2)
+        await run.done()
+        return run
+
+    run = asyncio.run(on_workers())
     assert kept(run["sink"]) == answer(log)
     assert Table(SQLiteTable, table.path).execute("SELECT k, n FROM t ORDER BY k") == answer(log)
 
