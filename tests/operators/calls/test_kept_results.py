@@ -255,6 +255,27 @@ def test_a_suspend_waits_only_for_the_slow_calls_that_are_under_way(tmp_path):
     assert run_virtual(main())["out"].count == shop.paid.total() == 40
 
 
+def test_checkpoints_and_a_suspend_pass_the_many_items_that_a_failed_script_has_kept(tmp_path):
+    failures = [KeyError()]
+    shop = Shop(lambda row: row["id"] == 3 and failures and failures.pop(), lambda: 0.5)
+    graph = sw.Graph("job", table(10**5) >> sw.Call("call", shop.label, concurrency=4) >> sw.Count("out"))
+    with pytest.raises(RunFailedError):
+        graph.run_to_end(store=tmp_path / "state.db")
+
+    async def main():
+        run = graph.start(store=tmp_path / "state.db", resume=True)
+        held = []
+        for _ in range(3):
+            await asyncio.sleep(3)
+            assert (await asyncio.wait_for(run.checkpoint(), 2)).committed
+            held.append(run.core.by_name["call"].holds)
+        assert held[0] > held[-1] > 2000
+        assert (await run.suspend(timeout=2)).committed
+
+    run_virtual(main())
+    assert set(shop.paid.values()) == {1}
+
+
 def test_checkpoints_save_the_results_behind_a_retry_and_the_node_stays_bounded(tmp_path):
     shop = Shop(lambda row: row["id"] == 3 and KeyError())
     call = sw.Call("call", shop.label, concurrency=16, attempts=1000, backoff=1)

@@ -14,7 +14,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner, _Slot
 from streamweave_lab.engine.core.runners.calls.kept_results import KeptResults, Key, Result, key_of, result_of, value_of
-from streamweave_lab.engine.core.snapshots.unread import PASSED, RESULTS
+from streamweave_lab.engine.core.snapshots.unread import PASSED, RESULTS, waiting_items
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.code.values import digest
@@ -32,6 +32,8 @@ class KeepingRunner(AsyncRunner):
         super().__init__(core, index, node)
         self._kept = KeptResults()
         self._next_number = 0
+        self._end_of_restored = 0
+        """The number up to which its items may be those that waited in the state from which the run has resumed."""
         self._noted_items: dict[_Slot, Key] = {}
         """The items whose results will be noted, as they were before their first call."""
         self.may_go_back = False
@@ -60,6 +62,7 @@ class KeepingRunner(AsyncRunner):
     def take_over_results(self, marks: Mapping[str, Any], later: list[Any] | None) -> None:
         """Take the results in the node's snapshot, or the `later` ones if the run has gone back from there."""
         self._next_number = marks.get(PASSED, 0)
+        self._end_of_restored = self._next_number + waiting_items(self.core.newest_snapshots)
         if later is None:
             results = [*map(Result._make, marks.get(RESULTS, ()))]
         else:  # the run may have gone back just to get the results of a corrected function

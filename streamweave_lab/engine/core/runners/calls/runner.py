@@ -34,6 +34,7 @@ _MOST_FOR_A_BARRIER = 100_000
 """A stuck node takes in so many items beyond that, to get at a barrier that will save them."""
 _READY_SECONDS = 0.25
 """Under a rate, the items for so long are kept ready."""
+_LAST_CALLS = 10
 _LATELY_SECONDS = 2.0
 """The time by which the bottleneck is judged."""
 _LONG_WAIT_SECONDS = 5.0
@@ -87,7 +88,8 @@ class CallRunner(OvertakingRunner):
         """The most calls at once. After a Retry-After it begins at 1, or the same burst would be refused again."""
         self._last_retry = -inf
         self._waits_long = False
-        self._has_slow_calls = False
+        self._call_seconds = 0.0
+        """About how long the last calls took."""
         self._full_at = self._paced_until = -inf
         """When all workers last had a call, and when a free one last waited for the rate."""
         self._batch_due: float | None = None
@@ -145,10 +147,8 @@ class CallRunner(OvertakingRunner):
 
     @property
     def is_stuck(self) -> bool:
-        """Whether an item must wait long, a retry holds up many results, or a suspend would wait for further calls."""
-        if self.core.suspension is not None and (self._resting or (self._queued and self._has_slow_calls)):
-            return True
-        return self._waits_long or self._is_held_up_by_retry
+        """Whether an item must wait long, or a retry holds up a suspend or many results."""
+        return self._waits_long or self._is_held_up_by_retry or bool(self._resting and self.core.suspension)
 
     def room(self) -> int:
         """Return how many more items may be taken in. A stuck node takes more, to get at a barrier behind them."""
@@ -165,7 +165,8 @@ class CallRunner(OvertakingRunner):
         if self.core.suspension is not None:
             return True
         is_checkpoint_coming = self.core.awaited.snapshot and self._before_checkpoint is None
-        return is_checkpoint_coming and self._is_held_up_by_retry and self.done > self._done_when_overtaken
+        is_far_behind = self._is_held_up_by_retry or self._passed < self._end_of_restored
+        return is_checkpoint_coming and is_far_behind and self.done > self._done_when_overtaken
 
     def limited_by(self, now: float) -> str | None:
         """Return what keeps the node from making more calls, if it is not its slots. From any thread."""
@@ -283,12 +284,15 @@ class CallRunner(OvertakingRunner):
         return size
 
     def _seconds_to_wait(self, now: float) -> float:
-        """Return the longest wait that a Retry-After, a retry or the rate now causes for an item."""
+        """Return the longest wait that a Retry-After, a retry, the rate or the calls ahead now cause for an item."""
         seconds = max(self._away_until, self._last_retry) - now
-        if self._pace is None or not self._queued:
+        if not self._queued:
             return seconds
-        calls = (len(self._queued) + self.ins[0].queued) / self.items_in_a_call
-        return max(seconds, self._paced_until - now, calls * self._pace.interval)
+        items = len(self._queued)
+        for channel in self.ins:
+            items += channel.queued
+        interval = max(self._call_seconds / self.slot_count, self._pace.interval if self._pace else 0.0)
+        return max(seconds, self._paced_until - now, items / self.items_in_a_call * interval)
 
     def _queued_due(self, now: float) -> float:
         """Return when the queued items are ready for a call. Their wait for more begins when a worker is free."""
@@ -345,7 +349,7 @@ class CallRunner(OvertakingRunner):
         if len(self._begun) >= self.slot_count and self._pace is not None:
             self._full_at = now
         del self._begun[attempt]
-        self._has_slow_calls |= now - attempt.began > _LONG_WAIT_SECONDS
+        self._call_seconds += (now - attempt.began - self._call_seconds) / min(self._calls_done + 1, _LAST_CALLS)
         if now + _TICK >= self._away_until:
             self._slow_start_calls += 1
         if attempt.error is not None and self._keeps_originals:
