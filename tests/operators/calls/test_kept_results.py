@@ -118,7 +118,7 @@ def test_a_resume_says_how_many_results_are_of_the_old_function(store):
 
     _, same, run = one_after_another([graph(shop.label), graph(shop.label), graph(Service().ask)], store)
     assert "has kept 44 results" in told(same, "call.results_kept")[0]
-    assert "of the old function: 44;" in told(run, "call.old_results")[0]
+    assert "44 of them from the old function" in told(run, "call.old_results")[0]
     assert run["out"].items == [*labelled(5), {"id": 5}, *labelled(50)[6:]]
     assert run.status().node("call").reused_results == 44
 

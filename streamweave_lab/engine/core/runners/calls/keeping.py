@@ -70,10 +70,10 @@ class KeepingRunner(AsyncRunner):
         self._kept = KeptResults(results, self._next_number)
         name = self.node.name
         usable = [each for each in self._kept.all_unused(0) if each.value is not None]
-        message = f"{name} has kept {how_many(len(usable), 'result')} of finished calls, for items that are unchanged"
+        message = f"{name} has kept {how_many(len(usable), 'result')} of finished calls"
         if old := sum(each.version != self._version for each in usable):
             what = "function" if self.node.config_type is None else "function or its old settings"
-            message += f"; of the old {what}: {old:,}; to call again for all items, start without resume="
+            message += f", {old:,} of them from the old {what}; to call again for all items, start without resume="
             self.tell("call.old_results", message, "warning")
         elif usable:
             self.tell("call.results_kept", message, "info")
