@@ -46,6 +46,8 @@ class Extent:
         """By how many places the first row of a frame may be before the last, unless the clocks change."""
         self._has_whole_days = self.is_by_time and self.length % _DAY == 0
         self._zone = None if zone is None else self._checked_zone(owner, zone)
+        is_in_hours = isinstance(over, str) and "h" in over
+        self.has_unzoned_days = self._has_whole_days and zone is None and not is_in_hours
         self.longest_reach = self.reach + (_DAY if self._zone else 0)
 
     def _checked_zone(self, owner: object, zone: str | tzinfo) -> str | None:
@@ -99,7 +101,7 @@ class Extent:
             'a row is exactly on the edge of a later row\'s window, and counts, so "7d" covers 8 daily rows; pass '
             'closed="right" to leave it out, as pandas and Polars do, or closed="both" to keep it, as SQL does'
         )
-        return f"{warning}; for local days, also pass zone=" if self._has_whole_days and not self._zone else warning
+        return f"{warning}; for local days, also pass zone=" if self.has_unzoned_days else warning
 
 
 def is_whole_number(value: object) -> bool:

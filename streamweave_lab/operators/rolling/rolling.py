@@ -115,6 +115,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
       Polars. Without it, the sum and the count of no values are 0. It does not affect `sw.previous`.
     - `zone`, such as "Europe/Berlin", makes `over` local days of 23 to 25 hours, even if it is written as "24h". A
       window then begins at the row's time of day, but never before the window of its key's previous row.
+      Without it, days have 24 hours, and a clock change in the items' zone gives a warning.
 
     A resume may change the number in `min_rows`, and whether the earlier end counts. Other changes to these three are
     refused.
@@ -191,6 +192,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
             postpones=True,
             sends_held=True,
             state=keyed_state(self, gathers=self._key is not None and not self._is_by_time),
+            has_unzoned_days=self._extent.has_unzoned_days,
             limits=lambda: [waiting_limit(self)],
         )
 

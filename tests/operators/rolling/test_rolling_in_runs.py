@@ -1,6 +1,7 @@
 """Rolling in whole runs: late rows, resumes, failures, settings, traces and views of its state."""
 
 import asyncio
+from datetime import date, timedelta
 
 import pytest
 
@@ -153,3 +154,13 @@ def test_shards_that_read_files_without_event_times_side_by_side_warn_of_the_ord
     graph = sw.Graph("g", sw.connectors.CSV("rows", tmp_path) >> sw.Rolling("r", SUM, 2) >> sw.Collect("out"))
     with pytest.warns(RuntimeWarning, match="give rows a time="):
         graph.run_to_end(shards=2)
+
+
+@pytest.mark.parametrize(("days", "zone", "warns"), [(365, None, 1), (60, None, 0), (365, "UTC", 0)])
+def test_days_without_a_zone_warn_once_if_the_clocks_of_the_rows_change(days, zone, warns, recwarn):
+    rows = [{"day": date(2024, 1, 1) + timedelta(n)} for n in range(days)]
+    week = sw.Rolling("week", {"n": sw.count()}, "7d", closed="right", zone=zone)
+    run = sw.Graph(
+        "shop", sw.Replay("rows", rows, time="day", zone="Europe/Berlin") >> week >> sw.Count("out")
+    ).run_to_end()
+    assert sum('pass zone="Europe/Berlin"' in each.message for each in run.events) == warns

@@ -3,7 +3,7 @@
 Windows without `zone=` and `offset=` are counted from 1970-01-01 00:00 UTC, which was a Thursday. So weeks begin on
 Thursday, and days at midnight in UTC even if the items have local times. Each source has a `CalendarWarnings` for the
 windows downstream of it, and shows it every batch. The source is watched and not the window, because only its items are
-sure to show their zone.
+sure to show their zone. A Rolling without `zone=` has days of 24 hours, so a clock change moves its edge.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from math import inf
 from typing import Any, NamedTuple
 
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.fields.times import changing_zone_of, named_time_of
 from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.items.item_fields import fields_or_none
@@ -51,6 +52,9 @@ class CalendarWarnings:
         downstream = list(_windows_after(source.name, edges))
         self._from_thursday = [each for each in downstream if _begins_on_thursday(each)]
         self._in_utc = [each for each in downstream if _depends_on_zone(each)]
+        nodes = (edge.target.node for edge in edges_with_times_of(edges, source.name))
+        self._rolling = sorted({node.name for node in nodes if facts_of(node).has_unzoned_days})
+        self._offsets: set[float] = set()
         # The source's `time` is the name of a field, perhaps with a zone, or else a function. For a function, the
         # source's `zone=` is known only if that zone changes its clocks.
         named = named_time_of(source.time)
@@ -61,14 +65,14 @@ class CalendarWarnings:
         """The event time of the item from which the zone was last read; infinity before the first."""
 
     def __bool__(self) -> bool:
-        return bool(self._from_thursday or self._in_utc)
+        return bool(self._from_thursday or self._in_utc or self._rolling)
 
     def warnings(self, items: Sequence[Any], times: Sequence[float]) -> Iterator[tuple[str, str, str]]:
         """Yield node, event name and message for each warning that these items call for. Each comes only once."""
         while self._from_thursday:
             windows = self._from_thursday.pop(0)
             yield windows.name, "data.week_start", _thursday_message(windows)
-        if self._in_utc and self._reads_zone_from_items and abs(times[0] - self._zone_read_at) > _SEASON:
+        if self and self._reads_zone_from_items and abs(times[0] - self._zone_read_at) > _SEASON:
             self._zone_read_at = times[0]
             self._zone = _zone_in(items[0], times[0])
         for windows in self._in_utc.copy():
@@ -76,6 +80,17 @@ class CalendarWarnings:
             if zone is not None and (offset := _offset_that_matters(windows.starts, zone, times)):
                 self._in_utc.remove(windows)
                 yield windows.name, "data.window_zone", _zone_message(windows, zone, offset)
+        if self._rolling and self._zone not in (None, UTC) and self._have_clocks_changed(self._zone, times):
+            while self._rolling:
+                name = self._rolling.pop(0)
+                yield name, "data.window_zone", _rolling_message(name, self._zone)
+
+    def _have_clocks_changed(self, zone: Any, times: Sequence[float]) -> bool:
+        with suppress(ValueError, OverflowError, OSError):  # a time that no datetime can hold
+            first, last = int(times[0]), int(times[-1])
+            months = range(first, last, int(_SEASON))[:12]
+            self._offsets.update(_offset(zone, time) for time in (first, *months, last))
+        return len(self._offsets) > 1
 
 
 def _windows_after(source: str, edges: Sequence[Edge]) -> Iterator[_Windows]:
@@ -197,6 +212,15 @@ def _zone_message(windows: _Windows, zone: tzinfo, offset: float) -> str:
     return (
         f"{windows.name}: its windows follow UTC, but its items have the time zone {name or zone}, in which some "
         f"belong to another window. For local windows, {remedy}"
+    )
+
+
+def _rolling_message(node: str, zone: object) -> str:
+    name = getattr(zone, "key", None) or getattr(zone, "zone", None)
+    argument = f'zone="{name}"' if name else 'a zone such as zone="Europe/Berlin"'
+    return (
+        f"{node}: the clocks of its items have changed, which moves the edge of its windows to another time of day. "
+        f'For local days, pass {argument}; to keep days of 24 hours, zone="UTC"'
     )
 
 
