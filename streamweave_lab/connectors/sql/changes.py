@@ -62,15 +62,22 @@ class Changes(ABC, Generic[D]):
     def prepare(self, db: D, types: Mapping[str, str] | None) -> Insert:
         """Create the tables, and return how to write changes. Without `types`, only deletions can be written."""
         self._lock(db)
-        is_table_missing = not self._columns_of(db, self._name) and self._columns_of(db, self.times_name)
-        if is_table_missing and db.execute(f"SELECT 1 FROM {self._times} WHERE deleted = 0 LIMIT 1").fetchall():
-            self.forget(db)  # it had rows, so it was dropped
+        if self._was_emptied(db):
+            self.forget(db)
         insert = self._destination.prepare_table(db, types) if types else None
         self._columns = self._columns_of(db, self._name)
         if self._rule.by_time:
             self._horizons = self._destination._bookkeeping(db, HORIZONS, make=True)
             self._prepare_times(db)
         return partial(self._apply, db, insert)
+
+    def _was_emptied(self, db: D) -> bool:
+        """Return whether the table has no row although it should, because it was dropped or truncated."""
+        if not self._columns_of(db, self.times_name):
+            return False
+        if self._columns_of(db, self._name) and db.execute(f"SELECT 1 FROM {self._table} LIMIT 1").fetchall():
+            return False
+        return bool(db.execute(f"SELECT 1 FROM {self._times} WHERE deleted = 0 LIMIT 1").fetchall())
 
     def forget(self, db: D) -> None:
         """Forget all times and deletions, because the table begins anew."""

@@ -31,6 +31,7 @@ from streamweave_lab.engine.execution_parts import Kept
 from streamweave_lab.engine.replacing.earlier_state import earlier_state, going_back, newest_checkpoint, read_since
 from streamweave_lab.engine.replacing.live_state import note_output_places
 from streamweave_lab.engine.replacing.succession import EarlierState, Left
+from streamweave_lab.engine.resuming.waiting_items import correction_before_failure
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import has_own_code
@@ -66,7 +67,7 @@ async def _keep_and_end(run: Execution, end: Callable[[Kept], None]) -> None:
     cut, kept = None, Kept("nothing", "the run has ended before it could keep its state")
     try:
         cut, place = await _keep(run)
-        message = f"kept {place}: {_contents(cut)}; resume=True continues at the item that failed{_hint(run)}"
+        message = f"kept {place}: {_contents(cut)}; resume=True continues at the item that failed{_hint(run, cut)}"
         kept = Kept("item", message, cut.snapshots)
     except _NotKeptError as refusal:
         kept = going_back(run, str(refusal))
@@ -249,13 +250,23 @@ def _mark_of_failure(run: Execution, runner: NodeRunner) -> dict[str, Any]:
     return {"passed": passed, "before": newest_checkpoint(run), "first": not has_processed_items(runner)}
 
 
-def _hint(run: Execution) -> str:
+def _hint(run: Execution, cut: Cut) -> str:
     """Return a further sentence if a node has failed again on the item that an earlier run has kept; otherwise ""."""
     for name, runner in run.core.by_name.items():
         if (mark := _earlier_mark(run, runner)) is not None:
+            if _will_go_back(run, cut):
+                return f". That item has not passed the new code before {name}; resume once more to go back for it"
             anew = f"go back with resume={mark['before']}" if mark["before"] else "start without resume="
             return (
                 f". An earlier run has read that item and passed it to {name}; if you have corrected the input or "
                 f"what comes before {name}, {anew}"
             )
     return ""
+
+
+def _will_go_back(run: Execution, cut: Cut) -> bool:
+    """Return whether the next resume of this very graph goes back to where the earlier run began, without a store."""
+    earlier = run.taken_over and run.taken_over.earlier
+    if not earlier or earlier.harm or earlier_state(run).harm:
+        return False
+    return bool(correction_before_failure(run.graph, cut.snapshots)[0])

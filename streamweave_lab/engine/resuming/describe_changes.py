@@ -92,7 +92,7 @@ def warn_under_the_cell(run: str, happened: EventStatus, *, is_live: bool) -> No
 
 def _is_printed(happened: EventStatus, *, is_live: bool) -> bool:
     event = happened.event
-    if is_live and event == "run.windows_closed":  # whatever its level
+    if event == "call.results_kept" or (is_live and event == "run.windows_closed"):  # whatever their level
         return True
     if happened.level != "warning":
         return False

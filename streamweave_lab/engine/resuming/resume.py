@@ -35,6 +35,7 @@ from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.engine.resuming.waiting_items import correction_before_failure, with_waiting_moved
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.cut_short import cut_short_by_drain
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
@@ -164,6 +165,7 @@ def resume_in_place(options: CheckpointOptions, state: WholeState, graph: Graph,
         # A run is secured if a crash would bring it back to this very state, so that it needs no first checkpoint.
         secured=wants_newest and not changed_nodes(checkpoint, graph),
         is_older=is_older,
+        later_results={} if wants_newest else _later_results(store, graph, checkpoint),
         differs=config_differs(checkpoint, graph, config),
     )
 
@@ -192,7 +194,18 @@ def _resume_before_failure(
     repeated = sum(each.position or 0 for each in newest.kept.values()) - sum(before.positions.values())
     why_back = f"{why}; that repeats {how_many(repeated, 'item')}"
     origin = f"{earlier.origin}, because {why_back}"
-    return replace(earlier, why_back=why_back, origin=origin, later_results=results_in(newest.kept))
+    return replace(earlier, why_back=why_back, origin=origin)
+
+
+def _later_results(store: Store | None, graph: Graph, checkpoint: Checkpoint) -> dict[str, list[Any]]:
+    """Return the results of Calls in the newest checkpoint, such as that of a failure, if it is a later one."""
+    calls = [node for node in graph if facts_of(node).makes_calls]
+    with suppress(StateError):  # damage may be why the run goes back
+        newest = store.latest(graph.name) if store is not None and calls else None
+        if newest is not None and newest.id > checkpoint.id:
+            saved = (node for node in calls if node.name in newest.nodes)
+            return results_in({node.name: decoded_snapshot(newest, node.name, node) for node in saved})
+    return {}
 
 
 def _has_later_commit(store: Store | None, graph: Graph, checkpoint: Checkpoint) -> bool:

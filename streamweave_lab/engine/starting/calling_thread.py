@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import copy_context
+from traceback import walk_tb
 from types import FrameType
 from typing import Any, TypeVar
 
@@ -35,12 +36,13 @@ def run_here(
     *,
     is_virtual: bool,
     nodes: Iterable[Node] = (),
+    keep: Callable[[], None] | None = None,
 ) -> T:
     """Run `main` on a loop of its own, and return its result.
 
     After an interrupt, `stop` is called on that loop and must make `main` return. The interrupt is raised when the
     tasks have cleaned up, or have had their time for it. If one of `nodes` has a timeout, this does not wait for calls
-    that have outlived it.
+    that have outlived it. `keep` replaces `stop` if the interrupt has cut no work short.
     """
     with interruptible(), running_loop_set_aside():
         runner = asyncio.Runner(loop_factory=VirtualLoop if is_virtual else _real_loop)
@@ -54,7 +56,7 @@ def run_here(
             _run_until_done(task)  # `runner.run` would turn an interrupt into a cancellation, which a function ignores
         except BaseException as interrupt:
             try:
-                _wind_down(task, stop, interrupt)
+                _wind_down(task, keep if keep and _came_while_idle(interrupt) else stop, interrupt)
             finally:
                 loop.close()  # `runner.close` would wait for threads and tasks that may never end
             raise
@@ -114,6 +116,13 @@ def _is_between_callbacks(frame: FrameType | None) -> bool:
     """Return whether the signal has come while asyncio's own loop code runs, and no callback or task."""
     is_in_loop_code = module_of(frame) in _LOOP_MODULES
     return is_in_loop_code and clean_ups.current_task() is None
+
+
+def _came_while_idle(interrupt: BaseException) -> bool:
+    """Return whether Ctrl-C was raised outside the loop's callbacks, or by the one that only raises it."""
+    frames = [frame for frame, _ in walk_tb(interrupt.__traceback__)]
+    is_in_callback = any(module_of(frame) == "asyncio.events" for frame in frames)
+    return type(interrupt) is KeyboardInterrupt and (not is_in_callback or frames[-1].f_code is _raise.__code__)
 
 
 def _raise(error: BaseException) -> None:

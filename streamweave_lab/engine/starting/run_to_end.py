@@ -96,7 +96,14 @@ def _run_on_new_loop(options: StartOptions, deterministic: bool) -> LocalRun:
         for run in started_runs:
             run.execution.stop()
 
-    return run_here(start_and_wait, stop, is_virtual=deterministic, nodes=options.graph)
+    def keep_paid_work() -> None:
+        for run in started_runs:
+            if run.checkpoints is not None and any(runner.facts.makes_calls for runner in run.core.runners):
+                run.core.fail("", KeyboardInterrupt(), is_whole=True)  # a failure saves the state, and a stop does not
+                run.execution.act(run.core.take_facts())
+        stop()
+
+    return run_here(start_and_wait, stop, is_virtual=deterministic, nodes=options.graph, keep=keep_paid_work)
 
 
 def raise_failure(run: LocalRun) -> None:

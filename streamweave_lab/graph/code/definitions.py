@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from types import FunctionType
 
-from streamweave_lab.graph.code.held_code import describe_code
+from streamweave_lab.graph.code.held_code import describe_code, text_unless_secret
 from streamweave_lab.graph.code.instructions import PYTHON
 from streamweave_lab.graph.code.read_definition import Definition, GlobalLookup, read_definition
 from streamweave_lab.graph.code.values import digest
@@ -53,9 +53,9 @@ class Definitions:
             by_node[node_name] = f"{PYTHON}:{digest((contents, references))}"
         return by_node
 
-    def fingerprint_of(self, value: object, *, follow_globals: bool = False) -> str:
-        """Return a fingerprint of the code that a value holds, by default without what it finds by global names."""
-        return _joint_digest(self.reachable_from(value, follow_globals=follow_globals))
+    def fingerprint_of(self, value: object) -> str:
+        """Return a fingerprint of the code that a value holds, without code that is looked up by global names."""
+        return _joint_digest(self.reachable_from(value, follow_globals=False))
 
     def global_lookups(self) -> list[GlobalLookup]:
         """Return the global names under which the nodes' functions find other code."""
@@ -96,6 +96,20 @@ def fingerprint_of_function(function: object) -> str:
         unread = [each for each in lambdas if all(each is not known.subject for known in definitions)]
         definitions += [read_definition(each) for each in unread]
     return _joint_digest(definitions)
+
+
+def fingerprint_with_globals(function: object) -> str:
+    """Return a fingerprint of a function, all code that it uses, and its global constants, such as a model's name.
+
+    The texts in the object of a method count too.
+    """
+    definitions = Definitions().reachable_from(function)
+    attributes = getattr(getattr(function, "__self__", function), "__dict__", {})
+    values: list[tuple[str, object]] = [(name, value) for name, value in attributes.items() if type(value) is str]
+    values += [pair for each in definitions for pair in each.global_constants.items()]
+    state = names_assigned_by(definitions)
+    texts = [text_unless_secret(name, value) for name, value in values if name not in state]
+    return digest((_joint_digest(definitions), texts))
 
 
 def _is_lambda(value: object) -> bool:

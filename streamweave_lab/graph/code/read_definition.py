@@ -64,6 +64,8 @@ class Definition:
     """Descriptions of the `sw.col` expressions that it looks up in that way."""
     global_lookups: list[GlobalLookup] = field(default_factory=list)
     """The names by which it finds `global_code` and `global_expressions`."""
+    global_constants: dict[str, object] = field(default_factory=dict)
+    """The texts and numbers that it looks up by a global name. They are not in its `digest`."""
     code: CodeType | None = None
     """The code object that a function had when it was read; None for other subjects."""
 
@@ -145,6 +147,8 @@ def _add_global(definition: Definition, namespace: dict[str, Any], name: str, at
             for attribute in attributes:
                 _add_global(definition, vars(value), attribute)
         return
+    if type(value) in (str, int, float):
+        definition.global_constants[name] = value
     code_in_value: list[Any] = []
     description = describe_code(value, code_in_value)
     users_code = [each for each in code_in_value if type(each) is not FunctionType or _is_users_function(each)]

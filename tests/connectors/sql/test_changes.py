@@ -146,6 +146,13 @@ def test_a_table_that_is_replaced_or_dropped_forgets_its_times(table, mode):
     assert rows(table) == [(1, 5), (2, 5)]
 
 
+def test_a_table_that_its_user_has_emptied_forgets_its_deletions(table):
+    apply(table, [put(1, 9), delete(2, 9)], **CDC)
+    table.execute("DELETE FROM t")
+    apply(table, [put(1, 1, 5), put(2, 1, 5)], **CDC)
+    assert rows(table) == [(1, 5), (2, 5)]
+
+
 def test_only_deletions_work_without_event_times(table):
     [failure] = table.driven(key="k", **CDC).batch([put(1, 1)]).finish().failures
     assert isinstance(failure.error, NoEventTimeError)

@@ -2,8 +2,11 @@
 
 import asyncio
 import os
+import selectors
+import signal
 import subprocess
 import sys
+import threading
 from collections import Counter
 from contextlib import suppress
 from itertools import count
@@ -132,7 +135,8 @@ def test_after_a_correction_upstream_only_the_changed_rows_are_called_again(stor
 
     corrected = graph(lambda row: row | {"fixed": True} if row["id"] % 10 == 0 else row)
     # Without a store, the item gets a second try before the run goes back.
-    *_, run = one_after_another([graph(lambda row: row), *[corrected] * (1 if store else 2)], store)
+    *_, failed, run = one_after_another([graph(lambda row: row), *[corrected] * (1 if store else 2)], store)
+    assert store or "resume once more" in told(failed, "run.kept")[0]
     assert [row["id"] for row in run["out"].items if "fixed" in row] == [0, 10, 20, 30, 40]
     assert shop.paid == Counter([*range(50), 0, 10, 20, 40])
 
@@ -169,6 +173,49 @@ def test_a_failure_that_keeps_no_state_still_keeps_the_results_up_to_a_size(most
     assert failed.failure
     assert run["out"].count == 50
     assert shop.paid.total() == (80 if most_bytes else 50)
+
+
+MODEL = "small"
+
+
+@pytest.mark.parametrize("model", ["small", "large"])
+def test_going_back_for_corrected_input_uses_the_results_of_the_same_model(model, tmp_path, monkeypatch):
+    async def ask(n):
+        return MODEL, 6 // await service.ask(n)
+
+    def graph(*rows):
+        return sw.Graph("job", sw.Replay("rows", rows) >> sw.Call("call", ask, concurrency=3) >> sw.Collect("out"))
+
+    service = Service()
+    one_after_another([graph(1, 0, 3)], tmp_path / "state.db")
+    monkeypatch.setitem(globals(), "MODEL", model)
+    run = graph(1, 2, 3).run_to_end(store=tmp_path / "state.db", resume=1)
+    assert run["out"].items == [(model, 6), (model, 3), (model, 2)]
+    assert service.arguments[3:] == ([2] if model == "small" else [1, 2, 3])
+
+
+@pytest.mark.costly
+@pytest.mark.parametrize("deterministic", [True, False])
+def test_ctrl_c_saves_the_results_of_a_script(deterministic, tmp_path, monkeypatch):
+    def ask(n):
+        asked.append(n)
+        if len(asked) == 30:
+            has_ended.wait(60)
+        return n
+
+    def select(self, timeout=None):
+        if len(asked) == 30 and interrupts:
+            signal.raise_signal(interrupts.pop())
+        return real_select(self, timeout)
+
+    asked, has_ended, interrupts = [], threading.Event(), [signal.SIGINT]
+    real_select = selectors.DefaultSelector.select
+    monkeypatch.setattr(selectors.DefaultSelector, "select", select)
+    with pytest.raises(KeyboardInterrupt):
+        job(ask, range(50)).run_to_end(store=tmp_path / "state.db", deterministic=deterministic)
+    has_ended.set()
+    assert job(ask, range(50)).run_to_end(store=tmp_path / "state.db", resume=True)["out"].items == [*range(50)]
+    assert len(asked) == 51
 
 
 def test_a_start_without_resume_calls_again():

@@ -16,7 +16,7 @@ from streamweave_lab.engine.core.runners.async_node import AsyncRunner, _Slot
 from streamweave_lab.engine.core.runners.calls.kept_results import KeptResults, Key, Result, key_of, result_of, value_of
 from streamweave_lab.engine.core.snapshots.unread import PASSED, RESULTS, waiting_items
 from streamweave_lab.errors import StateError
-from streamweave_lab.graph.code.definitions import Definitions
+from streamweave_lab.graph.code.definitions import fingerprint_with_globals
 from streamweave_lab.graph.code.values import digest
 from streamweave_lab.graph.walks import sources_before
 from streamweave_lab.operators.calls.call import Call
@@ -39,7 +39,7 @@ class KeepingRunner(AsyncRunner):
         self.may_go_back = False
         """Whether a resume can bring items again that have left the node."""
         self._passed_at_snapshot = 0
-        self._code = Definitions().fingerprint_of(node._f, follow_globals=True)
+        self._code = fingerprint_with_globals(node._f)
         self._version = self._code
 
     def let_stop(self) -> None:
