@@ -107,7 +107,7 @@ def fingerprint_with_globals(function: object) -> str:
     attributes = getattr(getattr(function, "__self__", function), "__dict__", {})
     values: list[tuple[str, object]] = [(name, value) for name, value in attributes.items() if type(value) is str]
     values += [pair for each in definitions for pair in each.global_constants.items()]
-    state = names_assigned_by(definitions)
+    state = names_assigned_by(each for each in definitions if each.code and each.code.co_name != "__init__")
     texts = [text_unless_secret(name, value) for name, value in values if name not in state]
     return digest((_joint_digest(definitions), texts))
 

@@ -17,6 +17,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.engine.core.runners.calls import kept_results
 from streamweave_lab.errors import RunFailedError
+from streamweave_lab.graph.code.definitions import fingerprint_with_globals
 from streamweave_lab.testing.loop import run_virtual
 from tests.operators.calls.services import Service, busy, job, told
 
@@ -192,6 +193,18 @@ def test_going_back_for_corrected_input_uses_the_results_of_the_same_model(model
     run = graph(1, 2, 3).run_to_end(store=tmp_path / "state.db", resume=1)
     assert run["out"].items == [(model, 6), (model, 3), (model, 2)]
     assert service.arguments[3:] == ([2] if model == "small" else [1, 2, 3])
+
+
+def test_the_model_in_an_object_counts_as_a_part_of_its_function():
+    class Client:
+        def __init__(self, model, last):
+            self.model, self.last = model, last
+
+        def ask(self, text):
+            self.last = text
+
+    small, used, large = (fingerprint_with_globals(Client(*each).ask) for each in ("sa", "sb", "la"))
+    assert small == used != large
 
 
 @pytest.mark.costly
