@@ -147,6 +147,8 @@ class Facts(NamedTuple):
     """Otherwise: returns how many results it will send without taking an item, given whether its input ends."""
     seconds_left: Callable[[], float] | None = None
     """If all items wait equally long: returns the seconds until the last one leaves."""
+    expires_by_event_time: bool = False
+    """Whether the watermark makes it forget keys."""
     has_unzoned_days: bool = False
     """Whether it looks back by days, and was not told in which time zone."""
     limits_rate: bool = False

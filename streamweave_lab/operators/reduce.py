@@ -185,6 +185,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningRes
             changes_in_place=self._fold.changes_in_place if self._fold else can_change(self._initial),
             initials=lambda: {"initial=": self._fold or self._initial},
             state=keyed_state(self, gathers=self._key is not None),
+            expires_by_event_time=self._expires_by_event_time,
         )
 
     def _key_columns(self) -> Sequence[str]:

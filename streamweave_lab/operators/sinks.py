@@ -200,6 +200,7 @@ class Latest(Sink[T], KeepsNewest, Tabular, TakesColumns, Generic[T]):
             by_arrival=True,
             contents=lambda: self._items,
             state=keyed_state(self, gathers=self._key is not None),
+            expires_by_event_time=self._expires_by_event_time,
         )
         return self._newest_rule.added_to(facts)
 

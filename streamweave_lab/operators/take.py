@@ -240,6 +240,7 @@ class Deduplicate(Step[T, T], KeyedOnColumns, HoldingNode):
             state=keyed_state(self, gathers=self._forever, within=self._within),
             limits=lambda: [self._key_limit()],
             tally=lambda taken, sent: (taken, sent),
+            expires_by_event_time=self._expires_by_event_time,
         )
 
     def opened(self) -> None:

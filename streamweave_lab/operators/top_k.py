@@ -171,6 +171,7 @@ class TopK(
             keeps="best",
             contents=lambda: getattr(self, "_best", None),  # missing until a run has called `opened`
             state=self._ranked_state(),
+            expires_by_event_time=self._expires_by_event_time,
         )
         return self._newest_rule.added_to(facts)
 

@@ -162,6 +162,7 @@ FIRST_NAMES: Final = {
     "operators.batches:Batches": "streamweave_lab.operators.clocked.batches:Batches",
     "operators.calls.attempts:WrongResultsError": "streamweave_lab.operators.calls.attempts:WrongResultsError",
     "operators.calls.call:Call": "streamweave_lab.operators.calls.call:Call",
+    "operators.calls.failures:transient": "streamweave_lab.operators.calls.failures:transient",
     "operators.calls.rate:Rate": "streamweave_lab.operators.calls.rate:Rate",
     "operators.combine_latest:CombineLatest": "streamweave_lab.operators.combining.combine_latest:CombineLatest",
     "operators.each:Filter": "streamweave_lab.operators.map:Filter",

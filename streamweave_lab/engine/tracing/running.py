@@ -84,7 +84,7 @@ class TracedCore(Core):
         self.timers = VirtualHost(clock)
         super().__init__(graph, nodes, clock, self.timers, 1, config)
         self.recorded = cast("list[Recorded]", self.runners)
-        self.calling = [runner for runner in self.runners if isinstance(runner, RecordedCall)]
+        self.calling = [cast("RecordedCall", runner) for runner in self.runners if runner.facts.makes_calls]
         self.recording.sinks = [runner.node.name for runner in self.runners if runner.index in self.sinks]
 
     @property

@@ -166,6 +166,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, SendsRunningResults,
             sends_held=True,
             state=keyed_state(self, gathers=any(self._keys.values())),
             limits=lambda: [Bound(len(self._latest), self._hold, "key", _FEWER_KEYS), waiting_limit(self)],
+            expires_by_event_time=self._expires_by_event_time,
         )
 
     def __getitem__(self, port: str) -> In[Any]:

@@ -177,6 +177,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
             else keyed_state(self),
             limits=lambda: [waiting_limit(self)] if self._as_of else [],
             tally=lambda _, sent: (sent - self._filled_in + self._missed, sent - self._filled_in),
+            expires_by_event_time=self._expires_by_event_time,
         )
 
     def opened(self) -> None:

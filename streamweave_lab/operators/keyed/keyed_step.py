@@ -172,6 +172,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
             traits=("has timers",) if users_hook(self, ("on_timer",)) else (),
             state=state_of_step(self),
             limits=lambda: [waiting_limit(self)] if self.in_order else [],
+            expires_by_event_time=self._expires_by_event_time,
         )
 
     # Hooks that a subclass may define

@@ -194,6 +194,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
             state=keyed_state(self, gathers=self._key is not None and not self._is_by_time),
             has_unzoned_days=self._extent.has_unzoned_days,
             limits=lambda: [waiting_limit(self)],
+            expires_by_event_time=self._expires_by_event_time,
         )
 
     def _set_folds(self, folds: dict[str, Fold[Any, Any]]) -> None:

@@ -361,6 +361,7 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Wa
                 else None,
                 self._size.seconds if isinstance(self._size, Tumbling | Sliding) else self._idle_key_seconds or 0.0,
             ),
+            expires_by_event_time=self._expires_by_event_time,
         )
 
     def _bind_expressions(self, bind: Bind) -> None:

@@ -26,7 +26,6 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import TimeOrigin
-from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.keyed.keyed_step import KeyedStep
 from streamweave_lab.operators.values.exact_time import granularity
 
@@ -46,7 +45,7 @@ class ItemWatermarks:
     def granularity_of(self, node: Node) -> float:
         """Return the seconds between the watermarks at which sources must cut their batches for a node; 0 for never."""
         own = node.window_granularity or 0.0
-        if not isinstance(node, KeyedStep) or node.name not in self._needing or node.name not in self.readers:
+        if not _acts_at_watermarks(node) or node.name not in self.readers:
             return own
         # A later window has cuts at its ends. They are not enough if this node sends its watermark between them.
         others = (each.window_granularity or own for each in self._graph)
@@ -89,12 +88,16 @@ class ItemWatermarks:
 
 def needs_each_watermark(node: Node) -> bool:
     """Return whether what a node sends may depend on any watermark between its items."""
-    if isinstance(node, KeyedStep) and (node.in_order or users_hook(node, ("on_timer",))):
+    if _acts_at_watermarks(node):
         return True
-    if isinstance(node, ExpiringNode) and node._expires_by_event_time:
+    if facts_of(node).expires_by_event_time:
         return not facts_of(node).sorts  # a node that sorts uses no key behind its watermark
     has_results = bool(node.outputs.keys() - {"error"})
     return has_results and not node.awaits and not node.window_granularity and bool(users_hook(node, ("advanced",)))
+
+
+def _acts_at_watermarks(node: Node) -> bool:
+    return isinstance(node, KeyedStep) and bool(node.in_order or users_hook(node, ("on_timer",)))
 
 
 def passes_watermarks(node: Node) -> bool:

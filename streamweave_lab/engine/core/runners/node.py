@@ -49,7 +49,7 @@ from streamweave_lab.engine.core.runners.long_work import Increments
 from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark, plain_times, watermarks_of
 from streamweave_lab.graph.node import Node, Sink
-from streamweave_lab.operators.keyed.expiry import ExpiringNode
+from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.operators.values.copies import at_once, copying_snapshot
 from streamweave_lab.status.losses import Loss
 
@@ -73,8 +73,8 @@ class NodeRunner(RunnerBase):
         """A heap of the times that the node has passed to `wake_at`."""
         self._alarm: Timer | None = None
         """The timer for the earliest of `_wakeups`."""
-        plain = ExpiringNode if isinstance(node, ExpiringNode) and not node._expires_by_event_time else Node
-        self._ignores_watermarks = isinstance(node, Sink) and type(node).advanced is plain.advanced
+        only_keeps = self.facts.keeps and not (self.facts.expires_by_event_time or users_hook(node, ("advanced",)))
+        self._ignores_watermarks = isinstance(node, Sink) and bool(only_keeps or type(node).advanced is Node.advanced)
         node.clock = core.clock
         node._outbox = self  # the node's `send`, `reject` and `wake_at` end up here
         # `emit` collects items in this dictionary until `flush`. The run's copy of the node needs one of its own.
