@@ -76,7 +76,8 @@ class CallRunner(OvertakingRunner):
         self._resting: list[tuple[float, int, _Attempt]] = []
         """A heap of further attempts, each after its time and a serial number."""
         self._unfinished = 0
-        self._keeps_originals = node._attempts > 1 or node._splits_batches
+        self._may_repeat = node._attempts > 1 or node._splits_batches
+        self._keeps_originals = self._may_repeat
         """Whether an item may be needed again after its call has begun: for a retry, or an overtaking barrier."""
         self._pace: Pacing | None = None
         self._costs: dict[_Slot, Costs] = {}
@@ -352,7 +353,7 @@ class CallRunner(OvertakingRunner):
         self._call_seconds += (now - attempt.began - self._call_seconds) / min(self._calls_done + 1, _LAST_CALLS)
         if now + _TICK >= self._away_until:
             self._slow_start_calls += 1
-        if attempt.error is not None and self._keeps_originals:
+        if attempt.error is not None and self._may_repeat:
             self._undo_changes(attempt)
         if attempt.error is None or not self._try_later(attempt):
             self._unfinished -= len(attempt.members)
