@@ -84,6 +84,7 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
     "test_an_item_does_not_replace_one_that_is_due": (Clock("last"),),
     "test_a_full_delay_makes_its_sender_wait_and_the_end_waits_too": (Clock("now"),),
     "test_run_to_end_does_not_skip_the_backoff_of_a_function_that_uses_a_socket": (Clock("call"),),
+    "test_a_counting_window_sends_the_pane_of_a_key_that_is_idle_by_the_clock": (Clock("node"),),
     # The errors say how far a time is from the real clock.
     "test_a_wrong_time_leaves_by_error_and_does_not_move_the_frontier": (Clock("errors"),),
     "test_a_time_within_the_limit_is_taken": (Clock("errors"),),
@@ -94,6 +95,7 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
     "test_a_result_is_right_unless_the_run_warns_and_the_advised_lags_make_it_right": (MergeOrder("join"),),
     "test_several_tables_give_the_rows_ties_and_late_items_of_lists": (MergeOrder("merge"),),
     "test_a_table_and_a_list_share_the_order_and_the_hold": (MergeOrder("merge"),),
+    "test_enrich_frees_the_rows_that_no_item_can_get[by arrival]": (MergeOrder("node"),),
     "test_a_window_takes_the_merged_columns": (MergeOrder("merge"),),
     "test_far_fewer_batches_give_the_same_results_and_late_items": (MergeOrder("node"),),
     "test_each_source_is_raised_by_what_its_own_items_need": (MergeOrder("tens"), MergeOrder("same")),

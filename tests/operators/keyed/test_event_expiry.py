@@ -87,7 +87,11 @@ def test_a_join_finds_no_partner_from_before_an_idle_time(kind, seed):
         assert unordered(run["out"].items) == unordered(expected)
 
 
-@pytest.mark.parametrize("options", [{"within": TTL}, BY_EVENT_TIME, {"as_of": False, **BY_EVENT_TIME}], ids=str)
+@pytest.mark.parametrize(
+    "options",
+    [{"within": TTL}, BY_EVENT_TIME, {"as_of": False, **BY_EVENT_TIME}],
+    ids=["within", "as of", "by arrival"],
+)
 def test_enrich_frees_the_rows_that_no_item_can_get(options):
     run = joined(rows_of(*((n // 2, n) for n in range(400))), enrich(**options)).run_to_end()
     assert 0 < run.status().node("node").state_keys < 10
