@@ -10,7 +10,7 @@ from socket import gaierror
 _MAX_CAUSE_DEPTH = 10
 _NO_ROUTE = (errno.ENETDOWN, errno.ENETUNREACH, errno.EHOSTDOWN, errno.EHOSTUNREACH)
 _HANG_UP_ERRORS = ("RemoteProtocolError", "IncompleteRead", "ServerDisconnectedError", "SSLEOFError")
-"""What httpx, http.client, aiohttp and ssl raise if a server hangs up. These have no OSError as their cause."""
+"""httpx, http.client, aiohttp and ssl raise these if a server hangs up. They have no OSError as their cause."""
 
 
 def status_may_pass(status: int) -> bool:

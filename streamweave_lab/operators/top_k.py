@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import islice, pairwise
 from math import inf
@@ -250,7 +249,7 @@ class TopK(
         """Do what `_enter` does, by `expire_after`, `newest` and `delete`."""
         key, player = pair
         if self._event_expiry:  # other players leave first, as if the watermark before this item had come by itself
-            deque(self._event_expiry.expiring(getattr(time, "watermark", -inf)), maxlen=0)
+            self._event_expiry.make_room(getattr(time, "watermark", -inf))
         self._use_key(pair, time)
         deletes = is_deletion(self, self._delete_if, item)
         entries = self._newest.values

@@ -3,7 +3,7 @@
 With either option, a row of the sink is a *change*: the list `[cells of the key, event time, cells of all columns]`.
 The last is None for a deletion.
 
-The user's table gets no further column. A *times table* beside it has the event time of each key, also of a deleted
+The user's table gets no extra column. A separate *times table* has the event time of each key, also of a deleted
 one, and changes in the same transactions. It has the same types of keys, so the database decides which keys are equal.
 Its column `seen` has the text of the row's own time columns. If that is missing or differs, another program has written
 the row, and its time is read from those columns.
@@ -232,7 +232,7 @@ class Changes(ABC, Generic[D]):
         """Wait for other runs that change this table, unless the transaction excludes them already."""
 
     def _sql_name(self, table: str) -> str:
-        """Return the name in SQL of the user's table, or of one beside it."""
+        """Return the SQL name of a table in the sink's schema."""
         return quote(table)
 
     @abstractmethod

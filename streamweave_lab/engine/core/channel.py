@@ -325,7 +325,7 @@ class Alignment:
         return met
 
     def release(self) -> None:
-        """Let all inputs be read again, because the node meets their barrier."""
+        """Release the held inputs, because the node meets their barrier."""
         for each in self._inputs:
             each.held = False
         self.barrier = None

@@ -38,12 +38,12 @@ _Position = tuple[Channel, int]
 
 def say(graph: str, sentence: str) -> None:
     """Show a sentence at once. A warning could be filtered out, or be shown only for the first trace."""
-    print(printable_line(f"trace of {graph!r}: {sentence}"), file=sys.stderr, flush=True)  # noqa: T201
+    print(printable_line(f"trace of {graph!r}: {sentence}"), file=sys.stderr, flush=True)  # noqa: T201 - see above
 
 
 @dataclass
 class _Outcome:
-    """What the calls have made of an item."""
+    """An item with its result or its last error."""
 
     item: Any
     costs: Costs = ()

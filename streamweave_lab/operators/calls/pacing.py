@@ -100,7 +100,7 @@ class Pacing:
         return most
 
     def close(self) -> None:
-        """Let other nodes have this one's turn."""
+        """Give up this node's place in the queue of each limit."""
         with _LOCK:
             for limit in self._limits:
                 limit.pace.claims.pop(self._claimant, None)

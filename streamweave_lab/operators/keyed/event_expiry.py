@@ -101,7 +101,7 @@ class EventExpiry:
 
     def expiring(self, watermark: float) -> Iterator[None]:
         """Forget the keys whose deadlines the watermark has reached, the earliest first. Yield after each."""
-        if stopper_of(self._node).has_stopped or not -inf < watermark < inf:  # an infinite one is no event time
+        if stopper_of(self._node).has_stopped or not -inf < watermark < inf:  # infinity expires nothing
             return
         if self._undated:
             self._date_keys(watermark)

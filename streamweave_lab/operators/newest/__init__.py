@@ -1,1 +1,1 @@
-"""What `Latest`, `TopK(unique=)` and keyed tables share: the choice of the newest item of a key. Begin at `rule.py`."""
+"""Choose the newest item of a key, for `Latest`, `TopK(unique=)` and keyed tables. Begin at `rule.py`."""

@@ -104,7 +104,7 @@ class OlderItemWatch:
         self._times: list[float] = []
         self._recent: dict[Any, float] = {}
         self._earlier: dict[Any, float] = {}
-        """What `_recent` had when it was last full."""
+        """The contents of `_recent` when it was last full."""
 
     def __bool__(self) -> bool:
         return bool(self._warning)

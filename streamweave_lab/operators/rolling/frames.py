@@ -128,7 +128,7 @@ class Frame:
     """
 
     seen: Values
-    """The accumulator or the bag of each fold, for the rows that count for the newest one."""
+    """The accumulator or the bag of each fold, for the window of the newest row."""
     older: list[Any]
     """The oldest row is last."""
     newer: list[Any]

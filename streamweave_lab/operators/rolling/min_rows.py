@@ -21,7 +21,7 @@ _ANY_RESULT = "a{n} if result{n} is None else result{n}(a{n})"
 
 
 def checked_min_rows(owner: object, min_rows: Any, extent: Extent) -> int:
-    """Return the argument as an int. Raises: GraphError if it is no count, or no frame can have so many rows."""
+    """Return the argument as an int. Raises: GraphError unless it is a whole number that a frame can reach."""
     if not is_whole_number(min_rows) or min_rows < 0:
         raise GraphError(f"{owner!r}: min_rows= needs a whole number of rows, such as 7, not {show(min_rows, 80)}")
     if not extent.is_by_time and min_rows > extent.length:

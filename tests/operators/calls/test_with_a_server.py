@@ -22,7 +22,7 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         name, tokens = self.path[1:].split("/")
         status = self.server.charge(name, int(tokens))
-        time.sleep(0.02)
+        time.sleep(0.02)  # so that paid calls are under way when the run fails
         self.send_response(status)
         self.end_headers()
 

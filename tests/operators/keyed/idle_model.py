@@ -1,4 +1,4 @@
-"""What nodes with `expire_by="event_time"` must send, in plain Python."""
+"""The expected results of nodes with `expire_by="event_time"`, in plain Python."""
 
 from __future__ import annotations
 

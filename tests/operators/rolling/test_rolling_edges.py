@@ -10,7 +10,7 @@ import streamweave_lab as sw
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.testing import Drive, check_logic
 from tests.operators.rolling.test_rolling import ALL, OWN, SUM, readings, rolled, times_of, ys
-from tests.operators.rolling.test_rolling_on_columns import OTHERS, SCANNED, graph_of, scans, written  # noqa: F401
+from tests.operators.rolling.test_rolling_on_columns import OTHERS, SCANNED, graph_of, scans, written  # noqa: F401 - a fixture
 from tests.operators.rolling.test_rolling_on_columns import readings as many_readings
 
 SIDES = ("right", "left", "both", "none")
@@ -44,7 +44,7 @@ def by_polars(rows, names, over, closed, min_rows, zone):
 @pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("closed", SIDES)
 @pytest.mark.parametrize(("zone", "day"), CHANGES)
-def test_rows_and_columns_equal_polars_while_the_clocks_change(zone, day, closed, scans):  # noqa: F811
+def test_rows_and_columns_equal_polars_while_the_clocks_change(zone, day, closed, scans):  # noqa: F811 - the imported fixture
     rows = around(day, closed)
     options = {"closed": closed, "min_rows": Random(day + closed).choice((0, 1, 3, 45)), "zone": zone}
     ours, theirs = (graph_of(items, FOLDS, "1d", **options).run_to_end() for items in (pl.DataFrame(rows), rows))

@@ -200,15 +200,14 @@ def _thursday_message(windows: _Windows) -> str:
 
 def _zone_message(windows: _Windows, zone: tzinfo, offset: float) -> str:
     size = windows.size
-    name = getattr(zone, "key", None) or getattr(zone, "zone", None)  # zoneinfo, or pytz
+    name = _name_of(zone)
     if isinstance(size, Sliding):
         minutes = -offset % size.every / 60
         remedy = f'give its size offset="{minutes:g}min", which ignores clock changes; to keep UTC, offset=0'
     elif not isinstance(size, Calendar) and size.seconds == DAY and name:
         remedy = f'use the size {_calendar_code("day", name)}; to keep UTC, give it zone="UTC"'
     else:
-        argument = f'zone="{name}"' if name else 'a zone such as zone="Europe/Berlin"'
-        remedy = f'give its size {argument}; to keep UTC, zone="UTC"'
+        remedy = f'give its size {_zone_argument(zone)}; to keep UTC, zone="UTC"'
     return (
         f"{windows.name}: its windows follow UTC, but its items have the time zone {name or zone}, in which some "
         f"belong to another window. For local windows, {remedy}"
@@ -216,12 +215,19 @@ def _zone_message(windows: _Windows, zone: tzinfo, offset: float) -> str:
 
 
 def _rolling_message(node: str, zone: object) -> str:
-    name = getattr(zone, "key", None) or getattr(zone, "zone", None)
-    argument = f'zone="{name}"' if name else 'a zone such as zone="Europe/Berlin"'
     return (
         f"{node}: the clocks of its items have changed, which moves the edge of its windows to another time of day. "
-        f'For local days, pass {argument}; to keep days of 24 hours, zone="UTC"'
+        f'For local days, pass {_zone_argument(zone)}; to keep days of 24 hours, zone="UTC"'
     )
+
+
+def _name_of(zone: object) -> str | None:
+    return getattr(zone, "key", None) or getattr(zone, "zone", None)  # zoneinfo, or pytz
+
+
+def _zone_argument(zone: object) -> str:
+    name = _name_of(zone)
+    return f'zone="{name}"' if name else 'a zone such as zone="Europe/Berlin"'
 
 
 def _calendar_code(unit: str, zone: object) -> str:

@@ -297,7 +297,7 @@ class CallRunner(OvertakingRunner):
 
     def _queued_due(self, now: float) -> float:
         """Return when the queued items are ready for a call. Their wait for more begins when a worker is free."""
-        if not self._queued or (len(self.slots) > _MOST_AHEAD and self._is_beyond_reach):
+        if not self._queued or self._is_beyond_reach:
             return inf
         if len(self._queued) >= self.items_in_a_call or self._waits_for_barrier:
             self._batch_due = None
@@ -309,10 +309,12 @@ class CallRunner(OvertakingRunner):
     @property
     def _is_beyond_reach(self) -> bool:
         """Whether the next item was taken in only for a barrier, and must wait until earlier results have left."""
+        if len(self.slots) <= _MOST_AHEAD or not self._queued:
+            return False
         return self._queued[0].position - self._passed >= self._reach
 
     def _send_results(self) -> None:
-        was_beyond_reach = len(self.slots) > _MOST_AHEAD and bool(self._queued) and self._is_beyond_reach
+        was_beyond_reach = self._is_beyond_reach
         super()._send_results()
         if was_beyond_reach and not self.finished:
             self._begin_calls()
