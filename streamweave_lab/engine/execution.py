@@ -61,6 +61,7 @@ from streamweave_lab.engine.execution_parts import (
 )
 from streamweave_lab.engine.lifecycle import Lifecycle, PendingBarrier, Purpose, State, busy_nodes
 from streamweave_lab.engine.loop_monitor import LoopMonitor
+from streamweave_lab.engine.questions.data.looking import Looks
 from streamweave_lab.engine.questions.peek import Peeks
 from streamweave_lab.engine.readings.diagnosis import Estimates
 from streamweave_lab.engine.readings.read_limits import LimitReader
@@ -121,6 +122,7 @@ class Execution:
         self.call_watches = [runner.calls for runner in self.core.runners if isinstance(runner, AsyncRunner)]
         """For each async node: its unfinished calls, some of which may hang."""
         self._connect_core_to_events()
+        self.looks = Looks()
         self.peeks = Peeks(self.core, self.events)
         """Samples the items at ports for a console."""
         self.progress = ProgressReader(self.core)

@@ -237,6 +237,14 @@ def declared_facts(node: Node) -> Facts:
         return Facts()  # a user's subclass need not call the constructor of its base
 
 
+def keys_by_input(node: Node) -> dict[str, Callable[[Any], Any]]:
+    """Return the key function of each input that has one."""
+    try:
+        return {port: key for port in node.inputs if callable(key := node.key_for(port))}
+    except Exception:  # a user's class that never runs on workers may have another method of that name
+        return {}
+
+
 def overridden_hooks(node: Node) -> set[str]:
     """Return the methods that a user has replaced, on a node itself or below the class that declares its facts."""
     subclasses = _users_subclasses(type(node).__mro__)

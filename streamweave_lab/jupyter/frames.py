@@ -61,6 +61,7 @@ def topology(status: Status, url: str | None = None) -> dict[str, Any]:
                 "outs": list(node.items_out),
             }
             | ({"sets_time": True} if "sets time" in node.traits else {})
+            | ({"has_keys": True} if "has keys" in node.traits else {})
             | ({"part": list(node.part)} if node.part else {})
             for node in status.nodes
         ],

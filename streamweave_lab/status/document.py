@@ -247,7 +247,7 @@ class NodeStatus(_Document):
     supervision: str | None = None
     """Its policy in the graph's `supervise`, such as "restart"; None if its failure fails the run."""
     traits: tuple[str, ...] = ()
-    """The node's declared traits: "filters", "makes windows", "replays", "has timers", "holds by clock" or
+    """The node's declared traits: "filters", "makes windows", "replays", "has timers", "has keys", "holds by clock" or
     "paced", which is a Call with a Rate."""
     limited_by: str | None = None
     """Of a Call: why it makes no more calls, if that is not its slots, such as "its rate of 300/min is the limit"."""

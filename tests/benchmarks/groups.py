@@ -47,6 +47,7 @@ MODULES = (
     "keys",
     "timers",
     "looking",
+    "data_tab",
     "windows",
 )
 NAMES = (*throughput.CONTENDERS, *MODULES)

@@ -134,7 +134,9 @@ class Operator:
         self._run.advice()
         with suppress(ValueError):  # the graph has no node that can find items late
             self._run.lateness()
-        await self._run.state_of(self._any_node())
+        await self._run.state_of(node := self._any_node())
+        with suppress(KeyError):  # the node's ports have other names
+            await self._run.describe(node, 0.02)
 
     async def tap(self) -> None:
         await self._run.tap("*", n=self._dice.choice([3, 500]), seconds=self._plan.scale.seconds)

@@ -11,7 +11,7 @@ from streamweave_lab.testing import Witness
 
 WITHOUT_CHANCE = {
     "engine.core.turns": {"Random": lambda _: Random(0)},  # varies the waits before restarts
-    "engine.questions.state": {"_SLICE_SECONDS": -1},  # goes by the real clock, so it must always be over
+    "engine.questions.slices": {"_SLICE_SECONDS": -1},  # goes by the real clock, so it must always be over
 }
 """What must change besides the clock, so that a seed always gives the same run."""
 

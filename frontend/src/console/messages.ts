@@ -8,6 +8,7 @@ export interface GraphNode {
   role: "source" | "step" | "sink";
   /** Whether it is a step that makes watermarks, as a source does. */
   sets_time?: boolean;
+  has_keys?: boolean;
   /** The parts that it belongs to, the outermost first. */
   part?: string[];
   ins: string[];

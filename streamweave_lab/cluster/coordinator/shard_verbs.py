@@ -12,18 +12,18 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from functools import partial
 from math import inf
-from typing import Any, TypeVar, cast
+from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS, Coordinator
 from streamweave_lab.cluster.coordinator.roster import KnownShard
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.questions.base import NodeQuestion, Question
+from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.questions.tap import Tapped, TappedPort, ports_to_tap, tap_ports
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.engine.step import Stepped, StepTarget
@@ -133,8 +133,8 @@ async def tap(cluster: Coordinator, pattern: str, n: int, seconds: float | None,
 
 async def ask(cluster: Coordinator, question: Question[T]) -> T:
     """Ask the shards a question, and join their answers. Raises: ValueError if it is refused."""
-    if isinstance(question, NodeQuestion):
-        return cast("T", await _ask_all_shards_of_node(cluster, question))
+    if nodes := question.nodes_in(cluster.plan.graph):
+        return await _ask_all_shards_of(cluster, nodes, question)
     # The other kind is a peek at passing items. It shows only some anyway, so it goes on without a silent shard.
     shards = [] if cluster.lifecycle.over else cluster.roster.answering()
     return question.combined(await _answers_by_shard(cluster, shards, question, _PEEK_SECONDS))
@@ -151,12 +151,12 @@ async def _answers_by_shard(
     return {shard.number: answer for shard, answer in zip(shards, answers, strict=True) if answer is not None}
 
 
-async def _ask_all_shards_of_node(cluster: Coordinator, question: NodeQuestion[T]) -> T:
-    """Return the answer of the shards that run the node. One that has ended says only what its last Status tells.
+async def _ask_all_shards_of(cluster: Coordinator, nodes: Collection[str], question: Question[T]) -> T:
+    """Return the answer of the shards that run the nodes. One that has ended says only what its last Status tells.
 
     Raises: ValueError if a shard does not answer, because a partial answer would look like a complete one.
     """
-    numbers = cluster.plan.places[question.node]  # the shards that run the node
+    numbers = {number for node in nodes for number in cluster.plan.places[node]}
     known = cluster.roster.shards
 
     def have_started() -> bool:
@@ -167,14 +167,14 @@ async def _ask_all_shards_of_node(cluster: Coordinator, question: NodeQuestion[T
     parts = await _answers_by_shard(cluster, shards, question, question.duration() + MARGIN_SECONDS)
     if cluster.lifecycle.over and len(parts) < len(numbers):
         return question.without_nodes(cluster.status)  # answers from the last Status alone
-    for number in sorted(set(numbers) - parts.keys()):
+    for number in sorted(numbers - parts.keys()):
         shard = known.get(number)
         if shard is None or shard.status is None or not shard.has_ended:
             raise ValueError(f"shard {number} does not answer now; ask again when run.status().shards has it running")
         with suppress(ValueError):  # the last Status of this ended shard may not have the answer
             parts[number] = question.without_nodes(shard.status)
     if not parts:
-        raise ValueError(f"node {question.node!r} has ended on all its shards, and cannot be asked any more")
+        raise ValueError(f"node {min(nodes)!r} has ended on all its shards, and cannot be asked any more")
     return question.combined(parts)
 
 
@@ -209,9 +209,9 @@ async def _tap(run: LocalRun, ports: list[str], n: int, seconds: float, every: i
     return await tap_ports(run.execution, pattern="", ports=ports, n=n, seconds=seconds, every=every)
 
 
-async def _answer(run: LocalRun, question: Question[T]) -> T | ValueError:
+async def _answer(run: LocalRun, question: Question[Any]) -> Any:
     try:
-        return await question.answer(run.execution)
+        return await question.answer_on_shard(run.execution)
     except ValueError as refusal:  # Dask would log it as an error of the worker
         return refusal
 

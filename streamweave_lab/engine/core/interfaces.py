@@ -178,7 +178,7 @@ class Turns(Protocol):
     failing: list[Any]  # the nodes that have failed in this turn
     current: Any  # the runner whose turn it is
     turn_began: float
-    observers: int  # how many taps, profiles and drills are under way
+    observers: int  # how many profiles, drills and breakpoints are under way
     epoch: int  # of the newest barrier that the sources have sent
     paused: bool
     may_hand_over: bool  # whether its state can pass to a newer run in memory, because it has no store

@@ -109,8 +109,10 @@ class Core(BarrierTracker):
         self.current: NodeRunner | None = None
         """The node whose turn it is."""
         self.turn_began = 0.0
+        self.listeners = 0
+        """How many taps, peeks and looks listen at ports."""
         self.observers = 0
-        """How many taps, profiles and drills are under way. Meanwhile no shortcut bypasses a node's own turns."""
+        """How many profiles, drills and breakpoints are under way. Meanwhile no shortcut bypasses a node's own turns."""
 
         self.changed = 0
         """Bits of nodes whose activity must be assessed again."""

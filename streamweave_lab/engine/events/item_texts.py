@@ -17,7 +17,7 @@ from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_i
 from streamweave_lab.showing import LONGEST, cut_to, show_briefly, show_text
 from streamweave_lab.tracebacks.own_line import end_of
 
-_LONGEST_SECRET = 4000
+LONGEST_SECRET = 4000
 """A text is first made this many characters too long: a secret that is cut in half could not be found and masked."""
 _MAX_ERROR_CHARACTERS = 300
 _MAX_TRACEBACK_CHARACTERS = 4000
@@ -39,9 +39,13 @@ class ItemTexts:
     def row(self, port: str, item: Any, limit: int) -> tuple[str, tuple[ItemCell, ...]]:
         """Return the same text as `item`, and the fields of the item for a table."""
         shown = self._redacted(port, item)
+        cells = cells_of(shown, self.secrets.hide, LONGEST_SECRET) if self.may_split(shown) else ()
+        return self._text(shown, limit), cells
+
+    def may_split(self, shown: Any) -> bool:
+        """Return whether the fields of a redacted item may be shown one by one."""
         # What `redact` returns is shown by its `str`, and one that a user has written may leave out fields.
-        may_split = self.redact is show_item or type(shown).__str__ in _PLAIN_STR_METHODS
-        return self._text(shown, limit), cells_of(shown, self.secrets.hide, _LONGEST_SECRET) if may_split else ()
+        return self.redact is show_item or type(shown).__str__ in _PLAIN_STR_METHODS
 
     def error(self, error: BaseException) -> str:
         """Return the class and the beginning of the text of an error."""
@@ -55,7 +59,7 @@ class ItemTexts:
         return item if self.redact is show_item else redact_item(self.redact, port, item)
 
     def _text(self, shown: Any, limit: int) -> str:
-        draft_limit = limit + _LONGEST_SECRET if self.secrets.any else limit  # `any`: there are secrets
+        draft_limit = limit + LONGEST_SECRET if self.secrets.any else limit  # `any`: there are secrets
         # The `str` of a container is its `repr`, which `show_briefly` writes without going through all of it.
         write = show_briefly if self.redact is show_item or type(shown) in (dict, list, tuple) else show_text
         return self._mask_and_cut(write(shown, draft_limit), limit)

@@ -10,12 +10,21 @@ from __future__ import annotations
 
 from typing import Any
 
-from streamweave_lab.engine.questions.base import NodeQuestion
+from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.data.describe import DescribeQuestion, ExamplesQuestion
+from streamweave_lab.engine.questions.data.hot_keys import HotKeysQuestion
 from streamweave_lab.engine.questions.late import LateQuestion
 from streamweave_lab.engine.questions.profile import ProfileQuestion
 from streamweave_lab.engine.questions.state import StateQuestion
 
-_KINDS: tuple[type[NodeQuestion[Any]], ...] = (LateQuestion, StateQuestion, ProfileQuestion)
+_KINDS: tuple[type[Question[Any]], ...] = (
+    LateQuestion,
+    StateQuestion,
+    ProfileQuestion,
+    DescribeQuestion,
+    ExamplesQuestion,
+    HotKeysQuestion,
+)
 QUESTIONS = {kind.name: kind for kind in _KINDS}
 """The questions that a console's page may ask by name, and whose HTTP routes are generated from their classes.
 

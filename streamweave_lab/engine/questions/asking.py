@@ -1,21 +1,25 @@
-"""The methods `state_of`, `lateness` and `profile`, which every kind of run inherits from `Asking`.
+"""The methods that ask a run about its nodes and their items. Every kind of run inherits them from `Asking`.
 
-`lateness` only reads the run's Status. The other two make a question object, and `routing.py` carries it to the node:
+`lateness` only reads the run's Status. The others make a question object, and `routing.py` carries it to the node:
 in this process, on workers, or in another process.
 """
 
 from __future__ import annotations
 
-import asyncio
 from enum import Enum
 from typing import Any, Protocol, TypeVar
 
 from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.engine.questions.base import NodeQuestion
+from streamweave_lab.engine.questions.data.describe import DescribeQuestion
+from streamweave_lab.engine.questions.data.hot_keys import HotKeysQuestion
 from streamweave_lab.engine.questions.profile import ProfileQuestion
-from streamweave_lab.engine.questions.routing import ask_run
+from streamweave_lab.engine.questions.routing import answer_of
 from streamweave_lab.engine.questions.state import StateQuestion
 from streamweave_lab.operators.contents.key_texts import key_text
+from streamweave_lab.showing import did_you_mean, some_of
+from streamweave_lab.status.data.description import Description
+from streamweave_lab.status.data.hot_keys import HotKeys
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.lateness.advice import lateness_in
 from streamweave_lab.status.lateness.answer import Lateness
@@ -100,8 +104,51 @@ class Asking(Protocol):
         """
         return await _answer(self, ProfileQuestion(node, as_seconds("profile", "seconds", seconds)))
 
+    async def describe(self, port: str, seconds: Duration = 2, *, full: bool = False) -> Description:
+        """Look at the items that pass a port for `seconds`, at most 600, and return a row for each of their fields.
+
+            await run.describe("parse.out")
+
+        A row has the field's type, its share of missing values, its range, its number of distinct values, and a
+        histogram or its commonest values. The name of a node stands for its port `out`, or for the input of a sink.
+        The look also ends with the run. A paused or ended run gives a description without fields.
+
+        The look takes a few percent of the run's time, and keeps at most 10,000 items. Beyond that it describes a
+        sample, and says so. `full=True` counts every item, and slows a fast run several times. Beyond 5,000 values in a
+        field (fewer with over 100 fields), it needs the extra `sketches`, and estimates `distinct`, percentiles and
+        the shares of values.
+
+        Items pass the graph's `redact` first, and secrets are masked. At most 1,000 fields are described, down to six
+        levels. Texts are cut to 100 characters, and a list is described by its length.
+
+        Raises: KeyError if no edge has the port; ValueError for a wrong number of seconds.
+        """
+        seconds = as_seconds("describe", "seconds", seconds)
+        return await answer_of(self, DescribeQuestion(_port_named(self.status(), port), full, seconds=seconds))
+
+    async def hot_keys(self, node: str, seconds: Duration = 2) -> HotKeys:
+        """Look at a node's input for `seconds`, and return the ten keys with the most items, their shares and shards.
+
+        It samples as `describe` does, and calls the node's key function once more for each item that it sees. The
+        graph's `redact` hides keys as it does for `state_of`.
+
+        Raises: KeyError for an unknown node; ValueError if it has no key, or for a wrong number of seconds.
+        """
+        return await _answer(self, HotKeysQuestion(node, seconds=as_seconds("hot_keys", "seconds", seconds)))
+
+
+def _port_named(status: Status, name: str) -> str:
+    """Return the connected port that a port's or a node's name stands for. Raises: KeyError."""
+    ports = [*dict.fromkeys(port for edge in status.edges for port in (edge.source, edge.target))]
+    is_sink = any(node.name == name and node.role == "sink" for node in status.nodes)
+    for port in (str(name), f"{name}.in" if is_sink else f"{name}.out"):
+        if port in ports:
+            return port
+    hint = did_you_mean(str(name), ports, f"there is {some_of(ports)}", repr)
+    raise KeyError(f"no edge of run {status.graph!r} has the port {name!r}; {hint}")
+
 
 async def _answer(run: Asking, question: NodeQuestion[A]) -> A:
     """Ask the node, and await its answer. Raises: KeyError for an unknown node; ValueError if it cannot answer."""
     run.status().node(question.node)  # only for its KeyError, which lists the nodes
-    return await asyncio.wrap_future(ask_run(run, question))
+    return await answer_of(run, question)

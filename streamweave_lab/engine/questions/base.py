@@ -4,14 +4,14 @@ A question is a frozen dataclass of plain values, so it can be sent to a worker 
 how to answer itself. Which method is called depends on where the run's nodes are:
 
 - in this process: `answer_at_once`, or else `answer` on the run's event loop;
-- on workers: `answer` on each shard (a copy of the graph that has a part of the keys), and then `combined`;
+- on workers: `answer_on_shard` on each shard (a copy of the graph that has a part of the keys), and then `combined`;
 - gone, because the run has ended and has released them: `without_nodes`, with the run's last Status.
 """
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import cache
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, Self, TypeVar
@@ -78,7 +78,15 @@ class Question(ABC, Generic[A]):
         Hide sensitive values here, so that they never leave the process. Raises: ValueError to refuse.
         """
 
-    def combined(self, parts: Mapping[int, A]) -> A:
+    def nodes_in(self, graph: Graph) -> Collection[str]:
+        """Return the nodes whose shards must all answer. With none, those shards answer that can."""
+        return ()
+
+    async def answer_on_shard(self, run: Execution) -> Any:
+        """Return a shard's part for `combined`. A question whose answers cannot be added up returns more."""
+        return await self.answer(run)
+
+    def combined(self, parts: Mapping[int, Any]) -> A:
         """Join the answers of the shards, which are given by shard number. Only questions to shards need this."""
         raise NotImplementedError
 
@@ -100,6 +108,10 @@ class NodeQuestion(Question[A]):
         if node in graph.nodes:
             return None
         return f"there is no node {node[:80]!r}; GET /status lists the nodes"
+
+    def nodes_in(self, graph: Graph) -> Collection[str]:
+        """Return the one node."""
+        return (self.node,)
 
     def without_nodes(self, status: Status) -> A:
         """Raise ValueError. A subclass that finds its answer in the Status overrides this."""

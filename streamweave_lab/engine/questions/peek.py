@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from gc import get_referents
@@ -22,10 +22,10 @@ from math import isfinite
 from operator import length_hint
 from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
-from streamweave_lab.clock import Clock
 from streamweave_lab.engine.events.item_cells import ItemCell
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.budget import Budget
 from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners, outputs_by_port
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
@@ -52,8 +52,6 @@ MAX_READERS = 16
 FORGET_SECONDS = 3.0
 TIME_SHARE = 0.25
 """The share of the time that all readers of a run may take together."""
-_BURST_SECONDS = 0.025
-"""The most time that readers can save up while they do nothing."""
 _CHUNK_SECONDS = 0.0005
 """A search takes items in chunks, whose size it doubles or halves so that one takes about this long."""
 _MAX_CHUNK_SIZE = 256
@@ -127,43 +125,24 @@ class Peek(Question[Peeked]):
         return run.peeks.take(self)
 
     def combined(self, parts: Mapping[int, Peeked]) -> Peeked:
-        """Merge the answers of a cluster's shards. Take their newest items in turn, so that each has a fair part."""
-        answers = parts.values()
-        rounds = zip_longest(*(reversed(answer.items) for answer in answers))
-        newest_first = [item for one_of_each in rounds for item in one_of_each if item is not None]
-        shown, left_out = newest_first[:MAX_ITEMS], newest_first[MAX_ITEMS:]
-        return Peeked(
-            items=tuple(reversed(shown)),
-            passed=sum(answer.passed for answer in answers),
-            skipped=sum(answer.skipped for answer in answers) + len(left_out),
-        )
+        """Merge the answers of a cluster's shards."""
+        return joined_peeks(parts.values())
 
     def without_nodes(self, status: Status) -> Peeked:
         """Answer for an ended run whose nodes are gone: no items pass any more."""
         return Peeked()
 
 
-class Budget:
-    """A token bucket of seconds, which lets work take `TIME_SHARE` of the time. An overdraft means a longer wait."""
-
-    def __init__(self, clock: Clock) -> None:
-        self._clock = clock
-        self._seconds_left = _BURST_SECONDS
-        self._began_at = clock.now()
-
-    def begin(self) -> bool:
-        """Add the time earned since the last call, and return whether any is left for work that begins now."""
-        now = self._clock.now()
-        earned = (now - self._began_at) * TIME_SHARE
-        self._seconds_left = min(_BURST_SECONDS, self._seconds_left + earned)
-        self._began_at = now
-        return self._seconds_left > 0
-
-    def end(self) -> float:
-        """Pay for the seconds since `begin`, and return them."""
-        seconds = self._clock.now() - self._began_at
-        self._seconds_left -= seconds
-        return seconds
+def joined_peeks(answers: Collection[Peeked]) -> Peeked:
+    """Take the newest items of several answers in turn, so that each has a fair part."""
+    rounds = zip_longest(*(reversed(answer.items) for answer in answers))
+    newest_first = [item for one_of_each in rounds for item in one_of_each if item is not None]
+    shown, left_out = newest_first[:MAX_ITEMS], newest_first[MAX_ITEMS:]
+    return Peeked(
+        items=tuple(reversed(shown)),
+        passed=sum(answer.passed for answer in answers),
+        skipped=sum(answer.skipped for answer in answers) + len(left_out),
+    )
 
 
 class _LatestItems(PortListener):
@@ -297,7 +276,7 @@ class Peeks:
     def __init__(self, core: Core, events: Events) -> None:
         self._core = core
         self._events = events
-        self._budget = Budget(core.clock)
+        self._budget = Budget(core.clock, TIME_SHARE)
         self._readers: dict[str, _Attached] = {}
         """By the name of the reader."""
         self._forget_timers: dict[str, asyncio.TimerHandle] = {}

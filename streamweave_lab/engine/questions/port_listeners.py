@@ -1,4 +1,4 @@
-"""Attach listeners to the ports of a running graph, for taps and peeks.
+"""Attach listeners to the ports of a running graph, for taps, peeks and looks.
 
 A node sends a batch by calling `put` on each channel in the list of its output port. A listener is added to that list,
 and so gets every batch too. An input port has no such list: its items are seen at the output ports that feed it, when
@@ -48,12 +48,12 @@ def attach_listeners(core: Core, listeners: Iterable[tuple[Out[Any], PortListene
     attachments: list[tuple[list[Any], PortListener]] = [
         (core.by_name[port.node.name].outs[port.name], listener) for port, listener in listeners
     ]
-    core.observers += 1  # while this is above 0, the core takes no shortcuts that hand items past the channels
+    core.listeners += 1  # fused chains then check whether they would hand items past a listener
     for channels, listener in attachments:
         channels.append(listener)
 
     def detach() -> None:
-        core.observers -= 1
+        core.listeners -= 1
         for channels, listener in attachments:
             channels.remove(listener)
 

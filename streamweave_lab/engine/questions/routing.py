@@ -39,6 +39,14 @@ def ask_run(run: Any, question: Question[T]) -> Future[T]:
     return insight.ask(question)
 
 
+async def answer_of(run: Any, question: Question[T]) -> T:
+    """Ask any run, and await the answer. A run on the caller's loop gets no turn before, so a look misses no item."""
+    insight = insight_into(run)
+    if isinstance(insight, LocalInsight) and insight.run.loop is asyncio.get_running_loop():
+        return await question.answer(insight.run)
+    return await asyncio.wrap_future(ask_run(run, question))
+
+
 def insight_into(run: object) -> Insight | None:
     """Return the Insight of a run; None if it has no nodes to ask, as a run that has released them."""
     # `Run` is a public protocol, so a console or a server may be given an object of a class that lacks the method.
@@ -50,11 +58,11 @@ class LocalInsight:
     """The Insight of a run whose nodes are in this process."""
 
     def __init__(self, run: Execution) -> None:
-        self._run = run
+        self.run = run
 
     def ask(self, question: Question[T]) -> Future[T]:
         """Answer in this thread if the question allows that, and else on the run's event loop."""
-        run = self._run
+        run = self.run
         answered = question.answer_at_once(run)
         if answered is not None:
             return answered

@@ -7,13 +7,12 @@ writes the sentences with which an answer begins.
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Generator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.questions.base import NodeQuestion
+from streamweave_lab.engine.questions.slices import run_in_slices
 from streamweave_lab.engine.questions.state_reader import (
     MAX_LISTED_KEYS,
     LookupRefusedError,
@@ -30,12 +29,9 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
     from streamweave_lab.status.document import Status
 
-T = TypeVar("T")
 
 MEASURE_SECONDS = 2.0
 """After this time, the rest of a large state is estimated."""
-_SLICE_SECONDS = 0.002
-"""How long the reading holds the event loop at a time, and how long the run then has it."""
 
 
 @dataclass(frozen=True)
@@ -60,7 +56,7 @@ class StateQuestion(NodeQuestion[NodeContents]):
         """Read the node in this process. Raises: ValueError if the key cannot be looked up, or the reading fails."""
         try:
             reader = StateReader(run, self.node, MEASURE_SECONDS)
-            contents = await _run_in_slices(reader.overview() if self.key is None else reader.one_key(self.key))
+            contents = await run_in_slices(reader.overview() if self.key is None else reader.one_key(self.key))
         except LookupRefusedError as refusal:
             raise ValueError(str(refusal)) from None
         except user_failure() as error:  # such as from the `__eq__` of a key; its text may quote an item
@@ -114,20 +110,6 @@ class StateQuestion(NodeQuestion[NodeContents]):
         if contents.frontier is not None and has_windows:
             sentences.append(f"The frontier is at {instant(contents.frontier)}.")
         return replace(contents, summary=" ".join(sentences) + _missing_shards_text(contents))
-
-
-async def _run_in_slices(work: Generator[None, None, T]) -> T:
-    """Advance a generator to its end, with a pause after each slice of time, and return its result."""
-    slice_ends_at = SYSTEM_CLOCK.now() + _SLICE_SECONDS
-    while True:
-        try:
-            next(work)
-        except StopIteration as end:
-            return cast("T", end.value)
-        if SYSTEM_CLOCK.now() > slice_ends_at:
-            # Not `sleep(0)`: the run's scheduler lets ready tasks go first, so the graph would get no time.
-            await asyncio.sleep(_SLICE_SECONDS)
-            slice_ends_at = SYSTEM_CLOCK.now() + _SLICE_SECONDS
 
 
 def _overview_text(contents: NodeContents) -> str:

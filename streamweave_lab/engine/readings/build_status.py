@@ -135,7 +135,7 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> NodeReader:
         servers=run.outside.servers(run),
         deliveries=run.outside.deliveries(run),
         counts={runner.node.name: declared_counts(runner) for runner in core.runners},
-        traits={runner.node.name: declared_traits(runner.facts) for runner in core.runners},
+        traits={runner.node.name: declared_traits(runner.facts, runner.node) for runner in core.runners},
         signals=estimates.signals,
     )
     return NodeReader(run, summary, diagnosis, now, has_ended=has_ended)

@@ -14,6 +14,8 @@ from streamweave_lab.engine.questions import QUESTIONS
 from streamweave_lab.engine.questions.base import Question, adapter
 from streamweave_lab.engine.questions.routing import ask_run
 from streamweave_lab.jupyter.panels.answering import reason_of, when_done
+from streamweave_lab.jupyter.panels.data import Pictures
+from streamweave_lab.status.data.description import Description
 from streamweave_lab.status.signals.latency import latency_steps
 from streamweave_lab.threads import outcome_of
 
@@ -36,24 +38,24 @@ class QuestionService:
         self._loop = loop
         self._send = send
         self._last: Status | None = None
+        self._pictures = Pictures()
 
     def handle(self, message: dict[str, Any]) -> None:
         """Answer the question `name` with its `fields`, or say why not."""
-        if message["name"] == "latency":  # the Status has the answer, so older releases need not know the question
-            steps = latency_steps(self._status(), message["fields"]["node"])
-            self._send({"answer": message["id"], "stage": "done", "found": [step._asdict() for step in steps]})
-            return
+        name, fields = message["name"], message["fields"]
 
         def answer(future: Future[Any]) -> None:
             try:
-                result = future.result()
-                reply = {"stage": "done", "found": adapter(type(result)).dump_python(result, mode="json")}
+                reply = {"stage": "done", "found": self._shown(future.result(), fields)}
             except Exception as error:
                 reply = {"stage": "refused", "reason": reason_of(error)}
             self._send({"answer": message["id"], **reply})
 
         # `outcome_of` returns a finished future with the result or the error, so `answer` reports every failure.
-        parsed = outcome_of(lambda: QUESTIONS[message["name"]].read(message["fields"]))
+        if name not in QUESTIONS:
+            answer(outcome_of(lambda: self._answer_here(name, fields)))
+            return
+        parsed = outcome_of(lambda: QUESTIONS[name].read(fields | {"turn": self._pictures.turns[fields.get("port")]}))
         when_done(parsed if parsed.exception() else self._ask(parsed.result()), self._loop, answer)
 
     def updates(self) -> dict[str, Any]:
@@ -64,6 +66,20 @@ class QuestionService:
         """Keep the last Status, which answers some questions when the run is gone."""
         if (run := self._run()) is not None:
             self._last = run.status()
+
+    def _answer_here(self, name: str, fields: dict[str, Any]) -> Any:
+        """Answer what needs only the Status or earlier answers. Raises: KeyError for an unknown question."""
+        answers: dict[str, Callable[[], Any]] = {
+            "latency": lambda: [step._asdict() for step in latency_steps(self._status(), fields["node"])],
+            "hold": lambda: self._pictures.hold(fields["port"], is_wanted=fields["wanted"]),
+            "expect": lambda: self._pictures.expect_code(fields["port"]),
+        }
+        return answers[name]()
+
+    def _shown(self, result: Any, fields: dict[str, Any]) -> Any:
+        if isinstance(result, Description):
+            return self._pictures.shown(result, fields.get("search", ""))
+        return adapter(type(result)).dump_python(result, mode="json")
 
     def _ask(self, question: Question[Any]) -> Future[Any]:
         if (run := self._run()) is not None:

@@ -26,7 +26,7 @@ run
 """
 UNWATCHED = """
 import asyncio
-while run.execution.core.observers:
+while run.execution.core.listeners:
     await asyncio.sleep(0.05)
 """
 IN_A_NOTEBOOK = "main { height: 600px; width: 850px; margin-top: 50px; overflow: auto }"

@@ -187,7 +187,7 @@ def outcome(stages: list[str], batches: list[list[int]], timed: bool, at_once: b
     async def main() -> tuple[Any, ...]:
         run = Graph("g", *ends).start()
         if not at_once:
-            run.core.observers += 1  # as if somebody tapped
+            run.core.observers += 1  # as if somebody profiled
         await run.done()
         status = run.status()
         found = [run["a"].items, run["b"].items, run["c"].count, *([run["d"].items] if timed else [])]

@@ -13,7 +13,8 @@ from pydantic import BaseModel, Field, SecretStr, TypeAdapter
 import streamweave_lab as sw
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events.item_texts import ItemTexts
-from streamweave_lab.engine.questions.peek import FORGET_SECONDS, MAX_READERS, TIME_SHARE, Budget, Peek, Peeked, Reader
+from streamweave_lab.engine.questions.budget import Budget
+from streamweave_lab.engine.questions.peek import FORGET_SECONDS, MAX_READERS, TIME_SHARE, Peek, Peeked, Reader
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.testing.loop import run_virtual
@@ -35,7 +36,7 @@ class Keys(sw.Config):
 def read(items, text="", redact=show_item):
     secrets = Secrets()
     secrets.learn(Keys())
-    reader = Reader(Peek("me", "a.out", text), ItemTexts(redact, secrets), Budget(Hand()))
+    reader = Reader(Peek("me", "a.out", text), ItemTexts(redact, secrets), Budget(Hand(), TIME_SHARE))
     reader.put(Batch(list(items), None))
     return reader.take()
 
@@ -91,7 +92,7 @@ def test_a_slow_search_takes_its_share_of_the_time_and_counts_the_rest():
         clock.time += 0.001
         looked.append(item)
 
-    reader = Reader(Peek("me", "a.out", "needle"), ItemTexts(slow, Secrets()), Budget(clock))
+    reader = Reader(Peek("me", "a.out", "needle"), ItemTexts(slow, Secrets()), Budget(clock, TIME_SHARE))
     for _ in range(1000):
         clock.time += 0.01
         reader.put(Batch([0] * 100, None))
@@ -109,7 +110,7 @@ def test_a_reader_gets_what_passed_between_two_questions_and_is_forgotten_when_i
             await asyncio.sleep(2)
             assert texts(peeks.take(asked)) == expected
         await asyncio.sleep(FORGET_SECONDS + 0.1)
-        assert run.execution.core.observers == 0
+        assert run.execution.core.listeners == 0
         await run.stop()
 
     run_virtual(main())
@@ -133,7 +134,7 @@ def test_readers_are_limited_and_connect_no_port():
     async def main():
         run = paced().start()
         run.execution.peeks.take(Peek("me", "minus.error"))
-        assert run.execution.core.observers == 0
+        assert run.execution.core.listeners == 0
         for n in range(MAX_READERS):
             run.execution.peeks.take(Peek(str(n), "minus.out"))
         with pytest.raises(ValueError, match=str(MAX_READERS)):

@@ -82,7 +82,7 @@ def test_a_drawer_that_is_gone_costs_nothing(how):
         else:
             clock.time += LEASE_SECONDS + 1
         await asyncio.sleep(0.1)
-        assert (service.updates(), run.execution.core.observers) == ({}, 0)
+        assert (service.updates(), run.execution.core.listeners) == ({}, 0)
         await run.stop()
 
     run_virtual(main())

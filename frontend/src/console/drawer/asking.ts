@@ -9,6 +9,10 @@ export type Reply<A> = { found: A; reason?: undefined } | { found?: undefined; r
 const LEAST_PAUSE = 1000;
 /** The pause is so many times as long as the answer took, so that a costly question takes a fifth of the time. */
 const PAUSES = 4;
+/** For questions whose listening at ports takes some of the run's time too. */
+export const LOOK_PAUSES = 12;
+/** The run forgets a reader after 10 s. */
+const LONGEST_PAUSE = 8000;
 
 export function askOnce<A>(
   link: Pick<Link, "request">,
@@ -23,7 +27,13 @@ export function askOnce<A>(
  * Returns a function that a tab calls in each of its updates, with the fields of its question. It asks at once if they
  * have changed, and otherwise now and then, while `element` is in sight, until it has an answer from the ended run.
  */
-export function asking<A>(link: Link, name: string, element: Element, onReply: (reply: Reply<A>) => void) {
+export function asking<A>(
+  link: Link,
+  name: string,
+  element: Element,
+  onReply: (reply: Reply<A>) => void,
+  pauses = PAUSES,
+) {
   let asked = "";
   let turn = 0;
   let due = 0;
@@ -47,7 +57,7 @@ export function asking<A>(link: Link, name: string, element: Element, onReply: (
     isFinal = over;
     askOnce<A>(link, name, fields, (reply) => {
       if (mine !== turn) return;
-      const pause = Math.max(LEAST_PAUSE, PAUSES * (performance.now() - began));
+      const pause = Math.min(LONGEST_PAUSE, Math.max(LEAST_PAUSE, pauses * (performance.now() - began)));
       due = performance.now() + pause;
       // No update comes while a run is idle, and the last change may have come after this answer.
       setTimeout(() => mine === turn && ask(fields), pause + 10);

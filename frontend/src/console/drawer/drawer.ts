@@ -17,6 +17,8 @@ import { speedText } from "../signals/speed.js";
 import type { Store } from "../store.js";
 import { tabs } from "../tabs.js";
 import { workOf } from "../tones.js";
+import { hotKeysTab } from "./data/keys.js";
+import { dataTab } from "./data/tab.js";
 import { frontierText } from "./frontier.js";
 import { itemsTab, type Search } from "./items/tab.js";
 import { hasLateItems, lateTab } from "./late.js";
@@ -81,7 +83,12 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
       else opener = focused;
       sheet =
         current &&
-        sheetOf(link, subjectOf(store.topology, current), { want, redraw: update, shut, selection }, current.tab);
+        sheetOf(
+          link,
+          subjectOf(store.topology, current),
+          { want, redraw: update, shut, selection, reader: subscription.view },
+          current.tab,
+        );
       element.replaceChildren(sheet?.element ?? "");
       setVisible(element, sheet !== null);
       // The row of a table that was chosen stays in view, although the drawer opens above it.
@@ -111,9 +118,16 @@ interface Controls {
   redraw(): void;
   shut(): void;
   selection: Selection;
+  /** The name by which the run knows this drawer. */
+  reader: string;
 }
 
-function sheetOf(link: Link, subject: Subject, { want, redraw, shut, selection }: Controls, first?: string): Part {
+function sheetOf(
+  link: Link,
+  subject: Subject,
+  { want, redraw, shut, selection, reader }: Controls,
+  first?: string,
+): Part {
   const { store } = link;
   const write = linkWriter(store, selection);
   const node = store.topology.nodes[subject.node];
@@ -138,6 +152,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut, selection }
   const body = tabs(
     [
       { name: "Items", make: () => itemsTab(store, subject, want, redraw, takeSearch) },
+      { name: "Data", make: () => dataTab(link, subject, reader) },
       { name: "Refused", make: () => refusedTab(store, subject, want, write) },
       {
         name: "Late",
@@ -146,6 +161,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut, selection }
       },
       { name: "Latency", make: () => latencyTab(link, subject.node, selection), applies: () => node.role === "sink" },
       { name: "State", make: () => stateTab(link, node.name, watch), applies: () => node.role !== "source" },
+      { name: "Hot keys", make: () => hotKeysTab(link, node.name, reader), applies: () => node.has_keys === true },
       { name: "Splits", make: () => splitsTab(store, node.name, want), applies: hasSplits },
       { name: "Flow", make: () => flowTab(store, subject, ports, write) },
       { name: "Profile", make: () => profileTab(link, node.name) },

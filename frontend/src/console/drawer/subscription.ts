@@ -59,7 +59,7 @@ export type NewsListener = (news: DrawerNews) => void;
 export type Want = (wish: Wish, onNews: NewsListener) => void;
 
 export class Subscription {
-  private readonly view = Math.random().toString(36).slice(2);
+  readonly view = Math.random().toString(36).slice(2);
   private readonly stopListening: () => void;
   private wish: Wish = {};
   private onNews?: NewsListener;

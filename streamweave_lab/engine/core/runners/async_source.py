@@ -132,7 +132,7 @@ class AsyncSourceRunner(SourceRunner):
         core = self.core
         if core.runnable or core.host.occupied:  # other nodes have work
             return False
-        if core.paused or core.halted or core.observers:  # observers, such as taps and profiles, need ordinary turns
+        if core.paused or core.halted or core.observers:  # observers, such as profiles, need ordinary turns
             return False
         if self.activity is not IDLE or self.held_by:
             return False

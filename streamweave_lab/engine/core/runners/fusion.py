@@ -4,9 +4,9 @@ The fused nodes are the members of a `Chain`. In the turn of the first member, t
 through all members. Items leave by the exits: the ports whose receivers are not members. Counters, failures and
 watermarks come out as if each member had taken its own turn.
 
-The members do take their own turns whenever someone could notice a difference: while the run is observed, an
-inner edge is not empty, a member waits for a restart, or an exit has no room. They also do so now and then to be timed,
-because only quick nodes are fused, and the loop's time is divided among them by these measurements.
+The members do take their own turns whenever someone could notice a difference: while the run is profiled, an inner
+edge has a listener or is not empty, a member waits for a restart, or an exit has no room. They also do so now and then
+to be timed, because only quick nodes are fused, and the loop's time is divided among them by these measurements.
 
 A *turn* is one short call in which the core, the run's scheduler, lets a node work. A `NodeRunner` holds a node's
 counters and channels (the queues of its edges). Sets of nodes are bit masks, with one `runner.bit` for each node.
@@ -49,6 +49,8 @@ _OUTLIER_FACTOR = 4
 """If a turn takes this many times as long as expected, the work has changed."""
 _RARE_BRANCH_ITEMS = 64
 """A member that got none of so many items is on a rare branch, and does not keep the others from being chained."""
+_FEW_ITEMS = 0.1
+"""If at most this share of the items passes a listener, the members before it stay fused."""
 _SECONDS_BETWEEN_TIMINGS = 0.05
 """The calls of fused nodes are counted only so often, because that costs as much as a turn of each."""
 _SLOW_CALL = 0.004
@@ -115,9 +117,11 @@ class Chain:
         Return 0 if the nodes have to take their turns one by one.
         """
         core = self._core
-        # `observers` counts the taps, profiles and injected faults that are under way.
+        # `observers` counts the profiles, injected faults and breakpoints.
         if core.observers or self.bits & (core.restarting | core.withheld):
             return 0
+        if core.listeners and any(len(edge.sender.outs[edge.port]) > 1 for edge in self._edges):
+            self._fused_turns_left = 0
         if self._fused_turns_left <= 0 and not self._found_quick():
             return 0
         for runner in self._others:
@@ -296,9 +300,11 @@ class Chain:
         if head_items < _RARE_BRANCH_ITEMS and self._core.turn_began < self._apart_until:
             return False
         on_rare_branch = {member for member in self._unproven if not items[member] and head_items >= _RARE_BRANCH_ITEMS}
-        if not head_items or self._unproven - on_rare_branch:
+        overheard = self._behind_listeners()
+        is_overheard_often = any(items[member] > _FEW_ITEMS * head_items for member in overheard)
+        if not head_items or self._unproven - on_rare_branch or is_overheard_often:
             return False
-        if (excluded := {self.members[member] for member in on_rare_branch}) != self._excluded:
+        if (excluded := {self.members[member] for member in on_rare_branch | overheard}) != self._excluded:
             self._link_all(excluded)
         whole = sum(seconds)
         if whole:
@@ -308,10 +314,17 @@ class Chain:
         self._fused_turns_left = CHAINED_TURNS
         return True
 
+    def _behind_listeners(self) -> set[int]:
+        """Return the members whose input has a listener, such as a tap. Only a listener shares an inner edge's port."""
+        if not self._core.listeners:
+            return set()
+        shared = [each[0] for runner in self.members for each in runner.outs.values() if len(each) > 1]
+        return {member for member, runner in enumerate(self.members) if runner.ins[0] in shared}
+
     # --- Finding chains ---
 
     def _link_all(self, excluded: set[NodeRunner]) -> None:
-        """Lay out the loop. The members in `excluded` take their own turns, because nobody knows how slow they are."""
+        """Lay out the loop. The members in `excluded` take their own turns."""
         self._excluded = excluded
         self._nodes: list[Map[Any, Any] | Filter[Any] | Route[Any]] = []
         self._exits: list[tuple[NodeRunner, str]] = []

@@ -27,6 +27,13 @@ function contains(item: Item, wanted: string): boolean {
   return [item[0], ...cellsOf(item).map(([, text]) => text)].some((text) => text.toLowerCase().includes(wanted));
 }
 
+export const NOT_CONNECTED = "Nothing is connected to this port, so it has no items to show.";
+
+export function portChooser({ ports }: Subject, onchange: () => void): HTMLSelectElement {
+  const options = ports.map((value) => h("option", { value }, value.split(".").at(-1)));
+  return h("select", { class: "sw-input", "aria-label": "Port", hidden: options.length < 2, onchange }, ...options);
+}
+
 export interface Search {
   port: string;
   text: string;
@@ -41,7 +48,7 @@ export function itemsTab(
   takeSearch: () => Search | undefined,
 ): Part {
   if (!subject.ports.length) {
-    return { element: h("p", {}, "Nothing is connected to this port, so it has no items to show."), update() {} };
+    return { element: h("p", {}, NOT_CONNECTED), update() {} };
   }
   let rows: Item[] = [];
   let tally: Tally = { passed: 0, skipped: 0, found: 0 };
@@ -74,12 +81,7 @@ export function itemsTab(
     clearTimeout(typing);
     typing = setTimeout(restart, TYPING);
   };
-  const options = subject.ports.map((value) => h("option", { value }, value.split(".").at(-1)));
-  const port = h(
-    "select",
-    { class: "sw-input", "aria-label": "Port", hidden: options.length < 2, onchange },
-    ...options,
-  );
+  const port = portChooser(subject, onchange);
   const filter = h("input", {
     class: "sw-input",
     type: "search",

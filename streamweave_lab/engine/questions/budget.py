@@ -1,0 +1,37 @@
+"""Limit the time that looking at items takes from a run."""
+
+from __future__ import annotations
+
+from streamweave_lab.clock import Clock
+
+_BURST_SECONDS = 0.025
+"""The most time that can be saved up while nothing is done."""
+
+
+class Budget:
+    """A token bucket of seconds, which lets work take a `share` of the time. An overdraft means a longer wait."""
+
+    def __init__(self, clock: Clock, share: float) -> None:
+        self._share = share
+        self._clock = clock
+        self._seconds_left = _BURST_SECONDS
+        self._began_at = clock.now()
+
+    def begin(self) -> bool:
+        """Add the time earned since the last call, and return whether any is left for work that begins now."""
+        now = self._clock.now()
+        earned = (now - self._began_at) * self._share
+        self._seconds_left = min(_BURST_SECONDS, self._seconds_left + earned)
+        self._began_at = now
+        return self._seconds_left > 0
+
+    def end(self) -> float:
+        """Pay for the seconds since `begin`, and return them."""
+        seconds = self._clock.now() - self._began_at
+        self._seconds_left -= seconds
+        return seconds
+
+    def seconds_until(self, wanted: float) -> float:
+        """Return how long it takes until `wanted` seconds are left; 0 or less if they are."""
+        self.begin()
+        return (wanted - self._seconds_left) / self._share
