@@ -29,6 +29,7 @@ from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
+from streamweave_lab.engine.breakpoints.search import When
 from streamweave_lab.engine.events.event_log import Observing
 from streamweave_lab.engine.events.recording import Recording
 from streamweave_lab.engine.lifecycle import State
@@ -37,7 +38,7 @@ from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.verbs.decorators import on_own_loop
 from streamweave_lab.engine.verbs.table import Verb, row_of
-from streamweave_lab.errors import IllegalMoveError, NotHereError, RemoteError, RunFailedError
+from streamweave_lab.errors import IllegalMoveError, NotHereError, RemoteError, RunFailedError, StateError
 from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
@@ -279,14 +280,25 @@ class ClusterRun(BaseRun):
         return await asyncio.shield(asyncio.ensure_future(savepoints.save(self._cluster, name)))
 
     @on_own_loop
-    async def pause(self) -> None:
-        """Pause all shards until `resume`. Raises: IllegalMoveError unless the run is running."""
+    async def pause(self, *, when: When | None = None, at: str | None = None) -> None:
+        """Pause all shards until `resume`. Raises: IllegalMoveError unless it runs; StateError for a breakpoint."""
+        if when is not None or at is not None:
+            raise StateError(
+                f"run {self.name!r} is on workers, which cannot all pause at one item; for a breakpoint, start the "
+                "graph without workers= or cluster="
+            )
         await self._state_after_start()
         await self._confirm_for_standby()
         self._change_state(State.PAUSED, "pause", "run.paused", "paused; no items flow until it is resumed")
         self._cluster.intent.is_paused = True
         self._cluster.want("pause")
         await self._until_no_shard_is("running")
+
+    async def breakpoint_hit(self) -> None:
+        """Return None, because a run on workers has no breakpoint."""
+
+    async def remove_breakpoint(self) -> None:
+        """Do nothing, because a run on workers has no breakpoint."""
 
     @on_own_loop
     async def resume(self) -> None:

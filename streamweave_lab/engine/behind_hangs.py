@@ -2,7 +2,8 @@
 
 Such a request sends a *barrier*, a marker that follows the items through the graph. It cannot pass a node that has an
 unfinished call, so the request would wait for ever. The functions here return the hanging call instead, and the caller
-reports it. A barrier cannot be called back, so it continues in the background.
+reports it. A barrier cannot be called back, so it continues in the background. The same holds for a barrier
+behind the item at which a breakpoint has paused the run.
 
 Only one barrier is under way at a time: its sender holds the lock `run.changing`.
 """
@@ -14,6 +15,7 @@ from collections.abc import Coroutine
 from contextlib import AsyncExitStack
 from typing import Any
 
+from streamweave_lab.engine.breakpoints.breakpoint import Breakpoint
 from streamweave_lab.engine.core.interfaces import BarrierMet
 from streamweave_lab.engine.core.runners.pending_calls import Hang
 from streamweave_lab.engine.execution import Execution
@@ -34,13 +36,13 @@ async def checkpoint_unless_hanging(run: Execution, taking: Coroutine[Any, Any, 
         taking.close()  # it will never be awaited
         return Checkpointed(False, problem=str(hangs[0]))
     task = _start_in_background(taking)
-    if not is_shard and run.call_watches:  # one for each async node; only their calls can hang
-        await asyncio.wait([task], timeout=_MIN_CHECKPOINT_WAIT_SECONDS)
-    hang = await _first_hang(run, task)
+    hang = await _first_hang(run, task, patience=0.0 if is_shard else _MIN_CHECKPOINT_WAIT_SECONDS)
+    if isinstance(hang, Breakpoint):
+        return Checkpointed(False, problem=f"{hang.sentence}; resume it or remove the breakpoint, then ask again")
     return task.result() if hang is None else Checkpointed(False, problem=str(hang))
 
 
-async def acquire_barrier_lock(run: Execution, held: AsyncExitStack, *, insists: bool) -> Hang | None:
+async def acquire_barrier_lock(run: Execution, held: AsyncExitStack, *, insists: bool) -> Hang | Breakpoint | None:
     """Acquire `run.changing`, let `held` release it at its exit, and return None.
 
     If a call hangs, return that call without the lock. A caller that `insists` waits for the lock in any case.
@@ -62,7 +64,7 @@ async def acquire_barrier_lock(run: Execution, held: AsyncExitStack, *, insists:
 
 async def met_unless_hanging(
     run: Execution, held: AsyncExitStack, met: asyncio.Future[BarrierMet | None]
-) -> Hang | None:
+) -> Hang | Breakpoint | None:
     """Wait for `met`, which is done when the barrier has passed all nodes, and return None.
 
     If a call hangs, return that call instead. A background task then takes over what is in `held`, such as the lock,
@@ -85,11 +87,15 @@ def _start_in_background(work: Coroutine[Any, Any, Any]) -> asyncio.Future[Any]:
     return task
 
 
-async def _first_hang(run: Execution, work: asyncio.Future[Any]) -> Hang | None:
-    """Wait until `work` is done and return None, or until a call hangs and return that call."""
+async def _first_hang(run: Execution, work: asyncio.Future[Any], patience: float = 0.0) -> Hang | Breakpoint | None:
+    """Wait until `work` is done and return None, or return what holds it up: a call only after `patience` seconds."""
+    patient_until = run.core.clock.now() + patience
     while not work.done():
-        if hangs := run.hangs():
+        if (hangs := run.hangs()) and run.core.clock.now() >= patient_until:
             return hangs[0]
-        can_hang = bool(run.call_watches)  # only the calls of async nodes are watched
+        point = run.breakpoint
+        if point is not None and point.holds_barrier:
+            return point
+        can_hang = bool(run.call_watches or point)  # only the calls of async nodes are watched
         await asyncio.wait([work], timeout=_POLL_SECONDS if can_hang else None)
     return None

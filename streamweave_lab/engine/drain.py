@@ -72,6 +72,8 @@ class _TimedEnd(ABC, Generic[Report]):
 
     def _start(self, *, at_once: bool = False) -> None:
         """Set the timer for the time limit, and end the sources."""
+        if self._run.breakpoint is not None:  # an end must not wait for a person
+            self._run.remove_breakpoint()
         self._set_force_timer()
         if at_once:
             self._end_sources()

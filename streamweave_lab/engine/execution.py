@@ -77,6 +77,7 @@ from streamweave_lab.showing import how_many
 from streamweave_lab.status.losses import Loss, advice_of, by_the_end, losses_text
 
 if TYPE_CHECKING:
+    from streamweave_lab.engine.breakpoints.breakpoint import Breakpoint
     from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
     from streamweave_lab.engine.checkpoints.writer import CheckpointWriter
 
@@ -152,6 +153,7 @@ class Execution:
         self.reloads = Reloads()
         self.pausing: Pausing | None = None
         """The latest pause."""
+        self.breakpoint: Breakpoint | None = None
         self.checkpoints: CheckpointWriter | None = None
         """None without a store."""
         self.checkpointer: CheckpointScheduler | None = None
@@ -368,6 +370,13 @@ class Execution:
         """Return one hanging call for each async node that has any. From any thread."""
         return [hang for calls in self.call_watches if (hang := calls.hang) is not None]
 
+    def remove_breakpoint(self) -> None:
+        """Remove the breakpoint, if there is one. A paused run stays paused."""
+        removed, self.breakpoint = self.breakpoint, None
+        if removed is not None:
+            removed.remove()
+            self.events.add("breakpoint.removed", f"the breakpoint at {removed.at} was removed")
+
     # --- The ways to end ---
 
     @property
@@ -502,6 +511,7 @@ class Execution:
 
     def _halt(self) -> None:
         """Give no node another turn, and drop the items that are left."""
+        self.remove_breakpoint()
         callbacks, self._before_halt = self._before_halt, []
         for callback in callbacks:
             callback()

@@ -22,6 +22,8 @@ from streamweave_lab.clock import VirtualClock
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
 from streamweave_lab.engine.behind_hangs import checkpoint_unless_hanging
+from streamweave_lab.engine.breakpoints.breakpoint import Hit, set_breakpoint
+from streamweave_lab.engine.breakpoints.search import When
 from streamweave_lab.engine.checkpoints.savepoint import save
 from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter
@@ -280,12 +282,31 @@ class LocalRun(BaseRun):
         return Stopped(seconds, self.dropped, self.execution.events.replaced_by, self.execution.losses)
 
     @on_own_loop
-    async def pause(self) -> None:
+    async def pause(self, *, when: When | None = None, at: str | None = None) -> None:
         """Pause the run until `resume`. Recorded time that is replayed at a speed stops too.
 
-        Raises: IllegalMoveError unless the run is running.
+        With `when` and `at`, set a breakpoint and return at once. The run then pauses before a node gets an item that
+        meets the condition. `breakpoint_hit` waits for that, `step` lets the item through, and `resume` goes on to the
+        next such item. Directly after `graph.start()` on the caller's loop, no item has passed yet.
+
+        - `when` is an expression such as `sw.col("price") < 0`, or a function that does not change its item. A plain
+          value has the field "value". An item for which the condition raises passes, with one warning. Text
+          that is compared with a number is read as one. An empty text, as from a CSV file, is found by `== ""`.
+        - `at` is a connected port such as "parse.out", or an edge such as "parse.out -> total.in".
+
+        A run has one breakpoint, so a second replaces the first. A drain or suspend removes it, and a newer run does
+        not inherit it. A checkpoint or configuration that is under way at a hit answers so, and arrives after `resume`.
+
+        Raises: IllegalMoveError unless the run is running; for a breakpoint, only if it is ending or has ended.
+        ValueError or TypeError for a wrong `when` or `at`.
         """
-        await self._until_started()
+        if when is None and at is None:
+            await self._until_started()
+            self._pause_now()
+        else:
+            set_breakpoint(self.execution, when, at, self._pause_now)
+
+    def _pause_now(self) -> None:
         with self.execution.events.changing_state():
             self.lifecycle.move(State.PAUSED, "pause")
             self.core.pause()
@@ -293,10 +314,29 @@ class LocalRun(BaseRun):
             self.execution.events.add("run.paused", "paused; no items flow until it is resumed")
 
     @on_own_loop
+    async def breakpoint_hit(self) -> Hit | None:
+        """Wait until the breakpoint holds an item, and return its `item`, `time` and `edges`.
+
+        Returns: None if the run has no breakpoint any more, as after its end. Raises: RunFailedError if it has failed.
+        """
+        with self._awaited():
+            while (point := self.execution.breakpoint) is not None and point.hit is None:
+                await point.wait_for_change()
+            self._raise(self.failure)
+        return None if point is None else point.hit
+
+    @on_own_loop
+    async def remove_breakpoint(self) -> None:
+        """Remove the breakpoint, if there is one. A paused run stays paused until `resume`."""
+        self.execution.remove_breakpoint()
+
+    @on_own_loop
     async def resume(self) -> None:
         """Continue after `pause`. Raises: IllegalMoveError unless the run is paused."""
         if self.lifecycle.state is not State.PAUSED:
             raise IllegalMoveError(self.name, "resume", self.lifecycle.state.value)
+        if self.execution.breakpoint is not None:
+            self.execution.breakpoint.resume()
         with self.execution.events.changing_state():
             self.lifecycle.move(State.RUNNING, "resume")
             self.execution.events.add("run.resumed", "resumed")
@@ -311,6 +351,9 @@ class LocalRun(BaseRun):
         until the frontier has reached that event time in seconds. Items already in flight are processed first. Then the
         run is paused again. A step does not wait for live sources: it ends early if they have nothing now. It waits
         at most `timeout` seconds for items in flight.
+
+        While items wait at a breakpoint that has paused the run, a step lets one of them through, or at most `items`.
+        Every step ends before the next item that meets the breakpoint's condition.
 
         Raises: IllegalMoveError unless the run is paused.
         """

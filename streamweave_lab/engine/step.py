@@ -21,6 +21,7 @@ from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from math import inf
 
+from streamweave_lab.engine.breakpoints.breakpoint import Breakpoint
 from streamweave_lab.engine.core.failures.interrupts import guarded
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Timer
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
@@ -52,7 +53,7 @@ class Stepped:
     """What happened in one step. The run is paused again."""
 
     items: int
-    """Items that the sources brought in."""
+    """Items that the sources brought in; or that passed the breakpoint, if they were waiting there."""
     frontier: float | None
     """The run's frontier after the step, in seconds of event time."""
     sources: dict[str, int]
@@ -155,12 +156,17 @@ class Stepper:
                 self._wakes_at_end = True
             received_before = {channel.name: channel.received for channel in run.core.channels}
             sent_before = {runner.node.name: runner.items_out["out"] for runner in run.core.sources}
+            passed = 0
             with self._in_charge() as gates, run.peeks.recording_step():
-                ended_by = await self._flow(gates, target)
+                point = run.breakpoint
+                if point is not None and (asked := point.begin_step((items or 1) if until is None else None)):
+                    passed, ended_by = await self._pass_breakpoint(point, asked)
+                else:
+                    ended_by = await self._flow(gates, target)
             sent_after = {runner.node.name: runner.items_out["out"] for runner in run.core.sources}
             brought = _increases(sent_before, sent_after)
             flowed = _increases(received_before, {channel.name: channel.received for channel in run.core.channels})
-            return Stepped(sum(brought.values()), run.core.progress.time, brought, flowed, ended_by)
+            return Stepped(passed or sum(brought.values()), run.core.progress.time, brought, flowed, ended_by)
 
     @asynccontextmanager
     async def without_new_items(self, run: Execution, *, nor_of_shards: bool = False) -> AsyncIterator[None]:
@@ -188,6 +194,14 @@ class Stepper:
                 for source in _on_held_clock(gates):
                     source.ask_again()  # a jump has made its wait too long
                 core.host = self._host
+
+    async def _pass_breakpoint(self, point: Breakpoint, asked: int) -> tuple[int, str | None]:
+        """Process items that wait at the breakpoint. Return how many have passed, and why the step ended early."""
+        passed = point.counter()
+        why = await self._until_quiet()
+        if why is None and passed() < asked:
+            why = f"no more items are taken at {point.at} until the run is resumed"
+        return passed(), why
 
     async def _flow(self, gates: list[SourceGate], target: StepTarget) -> str | None:
         """Bring in items until the target is reached. Return why the step ended early; None if it did not."""
@@ -287,8 +301,11 @@ class Stepper:
                 continue
             # These are busy, but have no turn to take.
             in_flight = [runner for runner in core.runners if runner.activity is BUSY]
+            if any(channel.is_shut for channel in core.channels):  # a sink may wait for a checkpoint that cannot pass
+                in_flight = [runner for runner in in_flight if not runner.works_apart]
             if not in_flight:
-                return None
+                point = self._run.breakpoint
+                return point.sentence if point is not None and point.hit is not None else None
             if core.clock.now() >= self._deadline:
                 names = ", ".join(runner.node.name for runner in in_flight)
                 return f"the time is up, and {names} has items in flight"
@@ -320,6 +337,8 @@ def _turns_behind(gates: list[SourceGate], run: Execution) -> Iterator[None]:
             gate.remove()
         if run.lifecycle.state is State.PAUSED:
             run.core.stop_turns()
+        if run.breakpoint is not None:
+            run.breakpoint.end_step()
         _reassess_sources(run.core)
 
 

@@ -54,8 +54,12 @@ class Controls:
         self._handled_ids.add(press_id)
         self._answer({"answer": press_id, "verb": verb, "stage": "queued"})
         match verb:
-            case "savepoint" if not hasattr(self._run, "savepoint"):  # a user's own Run may lack it
+            case "savepoint" | "remove_breakpoint" if not hasattr(self._run, verb):  # a user's own Run may lack it
                 self._refuse(press_id, verb, f"there is no control {verb!r}")
+            case "breakpoint" if not hasattr(self._run, "remove_breakpoint"):  # its `ask` might pause at once
+                self._refuse(press_id, verb, "this kind of run has no breakpoints")
+            case "breakpoint":
+                self._ask(press_id, "pause", self._send_result, when=message.get("when"), at=str(message.get("at")))
             case str() if verb in _BUTTON_VERBS:
                 self._ask(press_id, verb, self._send_result, **_arguments(VERBS[verb], message))
             case "reload-plan":
@@ -74,7 +78,7 @@ class Controls:
         try:
             with acting("button"):  # the run's events say who has asked
                 asked = self._run.ask(verb, **kwargs)
-        except StreamweaveError as error:
+        except (StreamweaveError, ValueError) as error:
             self._refuse(press_id, verb, show_text(error, LONGEST_ERROR))
         else:
             asked.add_done_callback(on_done)

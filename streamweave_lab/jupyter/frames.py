@@ -169,6 +169,7 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         "stall": {"by": status.loop.blocked_by, "longest": status.loop.longest_stall_seconds},
         "kept": checkpoint
         and {"last": checkpoint.last_id, "from": checkpoint.resumed_from, "problem": checkpoint.problem},
+        "breakpoint": status.breakpoint and status.breakpoint.model_dump(mode="json"),
         "ending": ended and asdict(ended),
         "shards": _shards(status),
         "losses": [  # the header has room only for advice that still asks for something

@@ -125,6 +125,8 @@ def _view(status: Status, title: str, image: str, *, numbers: bool, timed: bool 
         parts.insert(1, f'<div style="{_QUIET}">{shards_text(status, states=numbers)}</div>')
     parts += [quiet(f"Guarantee of {text}") for text in guarantee_findings(status)]
     parts.append(tinted_lines(dict.fromkeys(edit_findings(status).values())))
+    if status.breakpoint is not None:
+        parts.append(tinted_lines([status.breakpoint.sentence], "advice"))
     if tuned := _tuned_text(status):
         parts.append(f"<div>Tuned: {escape(tuned)}</div>")
     if numbers:

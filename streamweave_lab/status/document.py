@@ -522,6 +522,33 @@ class PauseStatus(_Document):
     """Sources that hold items which they cannot send."""
 
 
+class BreakpointStatus(_Document):
+    """The breakpoint from `run.pause(when=…, at=…)`."""
+
+    at: str
+    """A port or an edge."""
+    when: str
+    """The condition, for people."""
+    hits: int = 0
+    item: str | None = None
+    """The item at which the run is paused, as `redact` shows it; None if there is none."""
+    edges: tuple[str, ...] = ()
+    """The edges on which that item waits."""
+    problem: str | None = None
+    """Why the condition may miss items, such as a misspelt field."""
+
+    @property
+    def headline(self) -> str:
+        """The place and the condition, without the item."""
+        state = "a breakpoint is set" if self.item is None else "the run is paused by the breakpoint"
+        return f"{state} at {self.at}, for {self.when}"
+
+    @property
+    def sentence(self) -> str:
+        """The headline, with the item and the problem."""
+        return "; ".join(filter(None, (self.headline, self.item and f"the item is {self.item}", self.problem)))
+
+
 class ShardStatus(_Document):
     """One shard of a graph that runs on several workers. A shard is a run of its own, with a part of the items."""
 
@@ -718,6 +745,7 @@ class Status(_Document):
     """Those of the nodes, the memory and the store's disk. On workers, each is that of the fullest shard or process."""
     findings: tuple[Finding, ...] = ()
     """The most urgent first."""
+    breakpoint: BreakpointStatus | None = None
 
     def __str__(self) -> str:
         return text_of(self)
@@ -775,6 +803,8 @@ def text_of(status: Status) -> str:
     lines = [_run_line(status), *graph_lines(status)]
     if status.shards:
         lines.insert(1, f"  {shards_text(status)}")
+    if status.breakpoint is not None:
+        lines.insert(1, f"  {status.breakpoint.sentence}")
     if status.earlier_losses:
         lines.append(f"  {losses_text(status.earlier_losses)}")
     return printable("\n".join(lines))

@@ -46,6 +46,7 @@ QUESTIONS = {
     "ready": "Is it ready?",
     "finding": "Which trouble comes slowly?",
     "figures": "How slow, how old and how full is it?",
+    "breakpoint": "Where is the breakpoint?",
     "pause": "What does the pause cost?",
     "lag": "Which source is behind?",
     "losses": "What was dropped?",
@@ -118,6 +119,7 @@ def explain(status: Status) -> Explained:
         *_explain_rows(status),
         *_explain_ready(status),
         *_explain_trends(status),
+        *_explain_breakpoint(status),
         *_explain_pause(status),
         *_explain_lags(status),
         *_explain_losses(status),
@@ -323,6 +325,11 @@ def _explain_checkpoint(status: Status) -> Iterator[Explanation]:
         yield Explanation(
             "checkpoint", barrier_text, {"cause": "awaited barrier"} | status.awaited.model_dump(mode="json")
         )
+
+
+def _explain_breakpoint(status: Status) -> Iterator[Explanation]:
+    if (point := status.breakpoint) is not None:
+        yield Explanation("breakpoint", point.sentence, {"cause": "breakpoint", "at": point.at, "hits": point.hits})
 
 
 def _explain_pause(status: Status) -> Iterator[Explanation]:

@@ -448,3 +448,16 @@ async def test_a_kernel_that_shuts_down_suspends_its_own_workers_and_leaves_a_cl
         assert (run.status().state, run.events[0].cause) == (
             ("running", None) if outlives else ("stopped", "suspended")
         )
+
+
+@on_a_loop
+async def test_a_breakpoint_is_set_and_removed_without_a_pause_or_is_refused_on_workers(run):
+    asked = run.pause(when=sw.col("value") < -1, at=run.status().edges[0].source)
+    if run.status().shards:
+        with pytest.raises(StateError, match="workers="):
+            await asked
+    else:
+        await asked
+        assert run.status().breakpoint.hits == 0
+    await run.remove_breakpoint()
+    assert (run.status().state, run.status().breakpoint) == ("running", None)

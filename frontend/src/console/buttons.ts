@@ -1,5 +1,6 @@
 // The buttons, and the menu with the rare verbs. They act on the run as it is now, whichever moment is shown.
 
+import { breakpointBar } from "./breakpoint.js";
 import { Dialogs } from "./dialogs.js";
 import { button, h, type Part, setAttribute, setText, setVisible } from "./dom.js";
 import type { Link } from "./link.js";
@@ -12,6 +13,7 @@ type Buttons = Part & { place: HTMLElement; outcome: HTMLElement };
 
 export function buttons(link: Link, store: Store, openSettings: () => void): Buttons {
   const dialogs = new Dialogs(link, store);
+  const bar = breakpointBar(store, dialogs);
   const stop = button("Stop now", "stop", () => dialogs.askToStop());
   const step = button("Step", "step", () => dialogs.step());
   const pause = button("Pause", "pause", () => dialogs.request(store.live.state === "paused" ? "resume" : "pause"));
@@ -56,9 +58,16 @@ export function buttons(link: Link, store: Store, openSettings: () => void): But
     offer(more.opener, lives);
     offer(report, !lives);
     more.update();
+    bar.update();
     dialogs.update();
   };
-  return { element, place: dialogs.place, outcome: dialogs.outcome, update, close: more.leave };
+  return {
+    element,
+    place: h("div", {}, bar.element, dialogs.place),
+    outcome: dialogs.outcome,
+    update,
+    close: more.leave,
+  };
 }
 
 function rareVerbs(dialogs: Dialogs, store: Store): MenuItem[] {

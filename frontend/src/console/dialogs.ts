@@ -364,7 +364,7 @@ export class Dialogs {
   }
 }
 
-const BRIEF = new Set(["pause", "resume", "step", "checkpoint", "report"]);
+const BRIEF = new Set(["pause", "resume", "step", "checkpoint", "report", "remove_breakpoint"]);
 const WORDS = {
   report: "write a report",
   drain: "drain",
@@ -375,6 +375,7 @@ const WORDS = {
   stop: "stop",
   pause: "pause",
   resume: "resume",
+  remove_breakpoint: "remove the breakpoint",
   "reload-plan": "read the configuration",
   "reload-apply": "reload",
 };
@@ -388,6 +389,7 @@ const TITLES = {
   stop: "Stop",
   pause: "Pause",
   resume: "Resume",
+  remove_breakpoint: "Remove breakpoint",
   "reload-plan": "Reload configuration",
   "reload-apply": "Reload configuration",
 };

@@ -129,6 +129,14 @@ export interface Summary {
   kept?: { last: number | null; from: number | null; problem: string | null } | null;
   ending?: { tone: string; word: string; sentence: string; cut: boolean; finished: string[] } | null;
   failure?: FailureHelp | null;
+  breakpoint?: {
+    at: string;
+    when: string;
+    hits: number;
+    item: string | null;
+    edges: string[];
+    problem: string | null;
+  } | null;
   shards?: { text: string; troubles: string[]; standby: boolean; parts: ClusterPart[] } | null;
   /** The account of losses. Its numbers are in the frames. */
   losses?: { cause: string; place: string; advice: string }[];

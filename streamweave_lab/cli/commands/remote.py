@@ -71,9 +71,10 @@ _OPTION_BY_MEMBER: dict[str, Callable[[Any], Any]] = {
 
 
 def _command(verb: Verb, result: Result, help_text: str) -> click.Command:
-    """Return the command for a verb. It has an option for each member of the verb's request."""
+    """Return the command for a verb. It has an option for each member of the verb's request, except a breakpoint."""
+    members = [member for member in VERBS[verb].request.model_fields if member not in ("when", "at")]
 
-    @stacked(process_options, *(_OPTION_BY_MEMBER[member] for member in VERBS[verb].request.model_fields))
+    @stacked(process_options, *(_OPTION_BY_MEMBER[member] for member in members))
     def send(url: str | None, token_file: Path | None, ca: Path | None, as_json: bool = False, **body: Any) -> None:
         run = remote_run(url, token_file, ca)
         if verb == "drain" and (warning := drain_warning(run.status(), body["timeout"])):

@@ -39,12 +39,14 @@ class Channel:
         "held",
         "holds_up",
         "idle",
+        "is_shut",
         "is_sized",
         "on_flood",
         "peak",
         "port",
         "queue",
         "queued",
+        "ration",
         "received",
         "receiver",
         "receiver_bit",
@@ -89,7 +91,11 @@ class Channel:
         self.wait_seconds = 0.0
         """The sum of their waits."""
         self.held = False
-        """Whether the receiver has met a barrier here and waits for its other inputs."""
+        """Whether the receiver takes nothing from the edge, because it `is_at_barrier` or `is_shut`."""
+        self.is_shut = False
+        """Whether a breakpoint holds the edge until the end of a step."""
+        self.ration: Callable[[Channel, int], int] | None = None
+        """Set by a breakpoint. Returns how many of so many items the receiver may take now."""
         self.ended = False
         """Whether the receiver has taken the last barrier."""
         self.idle = False
@@ -114,6 +120,11 @@ class Channel:
     def name(self) -> str:
         """The edge as people write it."""
         return f"{self.source} -> {self.target}"
+
+    @property
+    def is_at_barrier(self) -> bool:
+        """Whether the receiver has met a barrier here and waits for its other inputs."""
+        return self.held and not self.is_shut
 
     @property
     def left(self) -> int:
@@ -315,7 +326,7 @@ class Alignment:
         else:
             channel.held = True
             self.barrier = barrier
-        if not all(channel.ended or channel.held for channel in self._inputs):
+        if not all(channel.ended or channel.is_at_barrier for channel in self._inputs):
             return None
         met = self.barrier
         self.release()
@@ -327,5 +338,5 @@ class Alignment:
     def release(self) -> None:
         """Release the held inputs, because the node meets their barrier."""
         for each in self._inputs:
-            each.held = False
+            each.held = each.is_shut
         self.barrier = None

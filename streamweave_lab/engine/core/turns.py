@@ -112,7 +112,7 @@ class Core(BarrierTracker):
         self.listeners = 0
         """How many taps, peeks and looks listen at ports."""
         self.observers = 0
-        """How many profiles, drills and breakpoints are under way. Meanwhile no shortcut bypasses a node's own turns."""
+        """How many profiles, drills and breakpoints there are. Meanwhile no shortcut bypasses a node's turns."""
 
         self.changed = 0
         """Bits of nodes whose activity must be assessed again."""
@@ -379,6 +379,14 @@ class Core(BarrierTracker):
                 self.host.run_now()
             else:
                 self.host.wake()
+
+    def give_way_to(self, bits: int) -> bool:
+        """Have these nodes work before the present one gets its next turn. Return False if no other of them can."""
+        own = 0 if self.current is None else self.current.bit
+        others = bits & self.runnable & ~own
+        self._yielding = (self._yielding | own) & ~others if others else 0
+        self._yielding_seconds = TURN_SECONDS
+        return bool(others)
 
     # Pausing and stopping
 

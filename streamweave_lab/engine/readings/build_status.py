@@ -125,6 +125,7 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> NodeReader:
         processes=estimates.processes,
         limits=judgement.forecast(estimates.limits),
         findings=judgement.findings,
+        breakpoint=None if (point := run.breakpoint) is None else point.status(),
     )
     summary = Summary(
         status,

@@ -11,6 +11,7 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
 
 from streamweave_lab.config.messages import int_if_whole
 from streamweave_lab.config.strict import verify_seconds
+from streamweave_lab.engine.breakpoints.comparison import Comparison
 
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
 """The positional and the keyword arguments of a verb."""
@@ -125,6 +126,17 @@ class SavepointBody(Body):
     example = {"name": "before-1.5"}
 
     name: str = Field(max_length=200, description="Up to 64 letters, digits, `_`, `.` and `-`; not a number.")
+
+
+class PauseBody(Body):
+    """Without `when` and `at` the run pauses now. With both, it gets a breakpoint in the place of an earlier one."""
+
+    when: Comparison | None = Field(None, description='Such as `{"field": "price", "op": "<", "value": 0}`.')
+    at: str | None = Field(None, max_length=500, description='A port such as "parse.out", or an edge.')
+
+    def arguments(self, default_verify: float = 0.0) -> Arguments:
+        """Return only the arguments that were given, because the `pause` of a user's own Run takes none."""
+        return (), self.model_dump(exclude={"why"}, exclude_none=True)
 
 
 # The verb "step" lets a paused run process a few items, or go on to an event time.

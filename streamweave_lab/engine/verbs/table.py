@@ -17,6 +17,7 @@ from streamweave_lab.engine.verbs.requests import (
     Body,
     ConfigureBody,
     EmptyBody,
+    PauseBody,
     ReloadBody,
     RollbackBody,
     SavepointBody,
@@ -42,6 +43,7 @@ Verb = Literal[
     "rollback",
     "savepoint",
     "tune",
+    "remove_breakpoint",
 ]
 """The names in the table, for type checkers."""
 
@@ -106,7 +108,8 @@ _ROWS = (
         "Save the state of the whole graph under a name, and keep it",
         has_button=True,
     ),
-    VerbRow("pause", EmptyBody, None, "Pause the run", has_button=True),
+    VerbRow("pause", PauseBody, None, "Pause the run, now or at a breakpoint", has_button=True),
+    VerbRow("remove_breakpoint", EmptyBody, None, "Remove the breakpoint", has_button=True),
     VerbRow("resume", EmptyBody, None, "Resume a paused run", has_button=True),
     VerbRow("step", StepBody, Stepped, "Let a paused run process some items", has_button=True),
     VerbRow("tap", TapBody, Tapped, "Show items that pass some ports"),

@@ -121,13 +121,18 @@ def error(refused: RefusedRequest, graph: str, verb: str) -> Exception:
         case "state":
             return StateError(message)
         case "not-found" if verb in VERBS:  # the server has no route for it
-            return RemoteError(
-                f"run {graph!r} cannot {verb}, because its process has an older release; "
-                "upgrade streamweave_lab there, and start the run again"
-            )
+            return too_old(graph, verb)
         case _ if refused.status == 422:  # the arguments were refused
             return ValueError("; ".join([message, *problems]))
     return RemoteError(f"run {graph!r} could not {verb}: {message}")
+
+
+def too_old(graph: str, action: str) -> RemoteError:
+    """Return the error for a request that the server does not know."""
+    return RemoteError(
+        f"run {graph!r} cannot {action}, because its process has an older release; "
+        "upgrade streamweave_lab there, and start the run again"
+    )
 
 
 def unmasked(value: Any) -> Any:

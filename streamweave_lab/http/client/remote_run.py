@@ -31,6 +31,8 @@ from streamweave_lab.config.strict import Strict
 from streamweave_lab.config.tuning import arguments_by_node, checked_value
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import AnyRun, take_verify
+from streamweave_lab.engine.breakpoints.comparison import as_data
+from streamweave_lab.engine.breakpoints.search import When
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
@@ -61,6 +63,7 @@ _NEXT_RUN_WAIT_SECONDS = 600.0
 _NEXT_RUN_POLL_SECONDS = 1.0
 _CALL_IT_THERE = "call it in the process that started the run"
 _ADVICE_BY_LOCAL_ATTRIBUTE = {
+    "breakpoint_hit": "read run.status().breakpoint, which has the item as text",
     "store": "status().checkpoint describes its checkpoints",
     "config": "its values are in run.status().config",
     "graph": "its nodes and edges are in run.status()",
@@ -314,9 +317,17 @@ class RemoteRun(AnyRun):
         """Save the state of the whole graph under a name, and keep it until it is deleted."""
         return await self._await_report(Savepoint, self.ask("savepoint", name=name))
 
-    async def pause(self) -> None:
-        """Hold all items where they are, until `resume`."""
-        await asyncio.wrap_future(self.ask("pause"))
+    async def pause(self, *, when: When | None = None, at: str | None = None) -> None:
+        """Hold all items where they are, until `resume`; or set a breakpoint, as `LocalRun.pause` describes.
+
+        `when` is sent as data, so it must compare one field with a constant. It sees items as they are shown: after
+        `redact`, and with secrets masked. `status().breakpoint` has the hit. Raises: ValueError for other conditions.
+        """
+        await asyncio.wrap_future(self.ask("pause", when=when, at=at))
+
+    async def remove_breakpoint(self) -> None:
+        """Remove the breakpoint, if there is one. A paused run stays paused until `resume`."""
+        await asyncio.wrap_future(self.ask("remove_breakpoint"))
 
     async def step(self, items: int | None = None, *, until: float | None = None, timeout: Duration = 30.0) -> Stepped:
         """While the run is paused, bring in one batch or some items, and process them completely."""
@@ -372,6 +383,8 @@ class RemoteRun(AnyRun):
         given |= {name: seconds_if_duration(verb, name, given.get(name)) for name in _DURATION_ARGUMENTS}
         if given.pop("strict", False) or isinstance(given["verify"], Strict):  # an older server refuses this member
             given["strict"] = True
+        if given.get("when") is not None:  # an older server refuses this one too
+            given["when"] = as_data(given["when"])
         body = {name: decoding.unmasked(value) for name, value in given.items() if value is not None}
         return asyncio.run_coroutine_threadsafe(self._caller.call(verb, body), self.loop)
 

@@ -65,6 +65,8 @@ class VerbCaller:
         except LostError as error:
             raise UnreachableError(f"run {self._run_name!r} could not be asked to {verb}: {error}") from None
         except RefusedRequest as refused:
+            if "when" in body and "breakpoint" not in self._poller.last.model_fields_set:
+                raise decoding.too_old(self._run_name, "have a breakpoint") from None
             raise decoding.error(refused, self._run_name, verb) from None
         await self._refresh_status(verb, report)
         return report

@@ -155,6 +155,9 @@ class Operations:
         asked_at = SYSTEM_CLOCK.wall()
         args, kwargs = arguments
         try:
+            is_of_breakpoint = verb == "remove_breakpoint" or (verb == "pause" and kwargs)
+            if is_of_breakpoint and not hasattr(self._run, "remove_breakpoint"):  # a user's own Run might pause at once
+                raise Problem(409, "state", "this kind of run has no breakpoints")
             with acting("http", why, request_id):  # the run's events then say who asked, and why
                 future = self._run.ask(verb, *args, **kwargs)
         except Exception as error:

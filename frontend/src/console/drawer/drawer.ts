@@ -17,6 +17,7 @@ import { speedText } from "../signals/speed.js";
 import type { Store } from "../store.js";
 import { tabs } from "../tabs.js";
 import { workOf } from "../tones.js";
+import { breakpointTab } from "./breakpoint.js";
 import { hotKeysTab } from "./data/keys.js";
 import { dataTab } from "./data/tab.js";
 import { frontierText } from "./frontier.js";
@@ -166,6 +167,11 @@ function sheetOf(
       { name: "Flow", make: () => flowTab(store, subject, ports, write) },
       { name: "Profile", make: () => profileTab(link, node.name) },
       { name: "Arguments", make: () => settings },
+      {
+        name: "Breakpoint",
+        make: () => breakpointTab(link, subject, want),
+        applies: () => subject.ports.length > 0 && !store.ended,
+      },
       { name: "By shard", make: () => nodeShards(store, { node: node.name }), applies: () => store.shards.size > 0 },
     ],
     h("span", { hidden: true }),

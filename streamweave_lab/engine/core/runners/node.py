@@ -210,6 +210,8 @@ class NodeRunner(RunnerBase):
             return 0
         if len(channel.queue) > 1 and self._should_join(len(entry.items), limit):
             channel.gather(limit, over_watermarks=self._ignores_watermarks)
+        if channel.ration is not None and not (limit := channel.ration(channel, limit)):
+            return 0
         if self.chain is not None and not self.discard and (n := self.chain.take(channel, limit)):
             return n  # the fused nodes have processed the batch together
         batch = self.take_from(channel, limit)

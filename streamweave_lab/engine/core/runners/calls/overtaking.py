@@ -60,7 +60,7 @@ class OvertakingRunner(KeepingRunner):
 
     def _inputs_before_barrier(self) -> set[Channel]:
         reached = {channel for channel, _ in self._barriers()}
-        return {channel for channel in self.ins if not (channel.held or channel.ended or channel in reached)}
+        return {channel for channel in self.ins if not (channel.is_at_barrier or channel.ended or channel in reached)}
 
     def _barriers(self) -> list[tuple[Channel, Barrier]]:
         marks = (slot.mark for slot in self.slots if slot.mark)
