@@ -29,7 +29,7 @@ from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
-from streamweave_lab.engine.breakpoints.search import When
+from streamweave_lab.engine.breakpoints.comparison import When
 from streamweave_lab.engine.events.event_log import Observing
 from streamweave_lab.engine.events.recording import Recording
 from streamweave_lab.engine.lifecycle import State

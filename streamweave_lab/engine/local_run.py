@@ -23,7 +23,7 @@ from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
 from streamweave_lab.engine.behind_hangs import checkpoint_unless_hanging
 from streamweave_lab.engine.breakpoints.breakpoint import Hit, set_breakpoint
-from streamweave_lab.engine.breakpoints.search import When
+from streamweave_lab.engine.breakpoints.comparison import When
 from streamweave_lab.engine.checkpoints.savepoint import save
 from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter
@@ -291,7 +291,7 @@ class LocalRun(BaseRun):
 
         - `when` is an expression such as `sw.col("price") < 0`, or a function that does not change its item. A plain
           value has the field "value". An item for which the condition raises passes, with one warning. Text
-          that is compared with a number is read as one. An empty text, as from a CSV file, is found by `== ""`.
+          that is compared with a number is read as one. `is_null()` also finds the empty cells of a CSV file.
         - `at` is a connected port such as "parse.out", or an edge such as "parse.out -> total.in".
 
         A run has one breakpoint, so a second replaces the first. A drain or suspend removes it, and a newer run does

@@ -96,9 +96,10 @@ class Run(BasicRun, SharedMembers, Protocol):
     `status()` describes the run. Methods that act are verbs: coroutines that return a frozen report. `ask(verb)` does
     the same from any thread, and returns a future of the report.
 
-    Every run of this package also has `advice`, `debug`, `dropped`, `events`, `explain`, `failure`, `history`,
-    `lateness`, `profile`, `raise_failure`, `report`, `savepoint`, `state_of`, `try_advice`, `tune` and `run["node"]`,
-    as `LocalRun` describes them. Type checkers see these here, but a class of your own needs none of them.
+    Every run of this package also has `advice`, `debug`, `describe`, `dropped`, `events`, `explain`, `failure`,
+    `history`, `hot_keys`, `lateness`, `profile`, `raise_failure`, `report`, `savepoint`, `state_of`, `try_advice`,
+    `tune` and `run["node"]`, as `LocalRun` describes them. Type checkers see these here, but a class of your own needs
+    none of them.
     """
 
 

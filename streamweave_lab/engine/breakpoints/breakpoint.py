@@ -16,7 +16,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, cast
 
-from streamweave_lab.engine.breakpoints.search import Search, When
+from streamweave_lab.engine.breakpoints.comparison import When
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.errors import IllegalMoveError
@@ -25,6 +25,7 @@ from streamweave_lab.showing import did_you_mean, show, some_of
 from streamweave_lab.status.document import BreakpointStatus
 
 if TYPE_CHECKING:
+    from streamweave_lab.engine.breakpoints.search import Search
     from streamweave_lab.engine.execution import Execution
 
 
@@ -42,6 +43,8 @@ class Hit:
 
 def set_breakpoint(run: Execution, when: When | None, at: str | None, pause: Callable[[], None]) -> None:
     """Give a run its one breakpoint. `pause()` pauses the run. Raises: as `LocalRun.pause` does."""
+    from streamweave_lab.engine.breakpoints.search import Search  # it imports the windows
+
     if run.lifecycle.over or run.requested_end is not None:
         raise IllegalMoveError(run.name, "pause", run.lifecycle.state.value)
     channels = [each for each in run.core.channels if at in (each.source, each.target, each.name)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from datetime import date
 from decimal import Decimal
 from typing import Annotated, Any, Literal, Self
@@ -10,6 +11,9 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_valida
 
 from streamweave_lab.graph.fields.expressions import Expression, col
 from streamweave_lab.showing import show
+
+When = Expression | Callable[[Any], object] | Mapping[str, Any]
+"""The condition of a breakpoint. A mapping has the members of a Comparison."""
 
 _WITHOUT_VALUE = ("is_null", "is_not_null")
 

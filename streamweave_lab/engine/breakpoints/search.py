@@ -16,9 +16,8 @@ from numbers import Number
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
-from msgspec import Struct, structs
-
-from streamweave_lab.engine.breakpoints.comparison import Comparison, as_data
+from streamweave_lab.engine.breakpoints.comparison import Comparison, When, as_data
+from streamweave_lab.engine.questions.data.flat_rows import is_record, members_of
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.fields.expressions import Expression
@@ -34,7 +33,6 @@ from streamweave_lab.showing import cut_to, show, show_text
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
 
-When = Expression | Callable[[Any], object] | Mapping[str, Any]
 
 _PLAIN = (str, Number, date, time, timedelta, type(None))
 """Values without fields, of which a text shows everything."""
@@ -62,9 +60,19 @@ def _reading_numerals(part: Any) -> Any:
     return part
 
 
-def _is_plain_struct(item: object) -> bool:
-    """Return whether this is a Struct whose text shows all its fields."""
-    return type(item).__repr__ is Struct.__repr__
+def _empty_as_missing(part: Any) -> Any:
+    """Return an expression whose `is_null` also finds an empty cell, as that of a Filter does."""
+    match part:
+        case Expression(symbol="is_null", operands=[Expression(symbol="field") as field]):
+            return part | (field.cast(str) == "")
+        case Expression():
+            return Expression(part.symbol, *map(_empty_as_missing, part.operands))
+    return part
+
+
+def _fields_of(item: Any) -> dict[str, Any]:
+    """Return the fields of an item under the names that the tab Data gives them."""
+    return {str(key): value for key, value in members_of(item)} if is_record(item) else {"value": item}
 
 
 class Search:
@@ -74,10 +82,10 @@ class Search:
     """
 
     def __init__(self, run: Execution, when: When | None, port: str) -> None:
-        from streamweave_lab.tables.cells import is_split, values_of  # it imports the windows
-
         self.graph, self._events, self._texts = run.graph, run.events, run.events.texts
-        self._port, self._values_of, self._is_split = port, values_of, is_split
+        self._port = port
+        self._has_cells = bool(run.core.field_uses)
+        """Whether a source gives texts, as a CSV file does."""
         self._redacts = run.graph.redact is not show_item
         self._warning: str | None = None
         self._absent: dict[str, tuple[Callable[[], bool], list[str]]] = {}
@@ -100,24 +108,28 @@ class Search:
             )
         self.text = cut_to(run.secrets.hide(text), 300)
 
+    def _compile(self, when: Expression) -> Callable[[Any], object]:
+        """Use an expression on columns, and return its function for rows."""
+        self._on_columns = _empty_as_missing(when) if self._has_cells else when
+        return condition_of(_reading_numerals(self._on_columns))
+
     def _use_expression(self, when: Expression) -> str:
-        test = condition_of(_reading_numerals(when))
+        test = self._compile(when)
         self._test = lambda item: test(item if type(item) is dict else self._with_fields(item))
-        self._on_columns = when
         # A hit would tell every viewer that the item has the constant.
         return f"a condition on {', '.join(when.fields)}" if self._redacts else repr(when)
 
     def _with_fields(self, item: Any) -> Any:
         """Give plain values and refused items the fields that the console shows for them."""
-        return self._values_of(item) if isinstance(item, (Failure, *_PLAIN)) else item
+        return _fields_of(item) if isinstance(item, (Failure, *_PLAIN)) else item
 
     def _use_comparison(self, when: Comparison) -> str:
-        test, field = condition_of(_reading_numerals(when.expression())), when.field
+        test, field = self._compile(when.expression()), when.field
         self._test = lambda item: test({field: self._shown_field(self._redacted(item), field)})
         self._may_hide_numbers = self._texts.secrets.any or is_secret_name(field)
         probes_text = when.op == "contains" or (isinstance(when.value, str) and when.op != "==")
-        if not (self._redacts or self._may_hide_numbers or probes_text):  # columns have the real values
-            self._on_columns = when.expression()
+        if self._redacts or self._may_hide_numbers or probes_text:  # columns have the real values
+            self._on_columns = None
         return str(when)
 
     def first_in(self, items: Any) -> int | None:
@@ -166,16 +178,14 @@ class Search:
 
     def _shown_field(self, item: Any, path: str) -> Any:
         """Return the field with a name such as "user.city". Attributes that a table leaves out do not exist here."""
-        if type(item) is not dict and _is_plain_struct(item):
-            item = structs.asdict(item)
-        fields = item if type(item) is dict else self._values_of(item)
+        fields = item if type(item) is dict else _fields_of(item)
         if path in fields:
             self._has_found_field = True
             return self._masked(path, fields[path])
         outer, _, inner = path.partition(".")
         if outer not in fields:
             self.excuses(outer, fields, lambda: self._has_found_field)
-        elif self._is_split(fields[outer]) or _is_plain_struct(fields[outer]):
+        elif is_record(fields[outer]):
             return self._shown_field(fields[outer], inner)
         elif fields[outer] is not None:
             self.excuses(path, fields, lambda: self._has_found_field)

@@ -31,8 +31,7 @@ from streamweave_lab.config.strict import Strict
 from streamweave_lab.config.tuning import arguments_by_node, checked_value
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import AnyRun, take_verify
-from streamweave_lab.engine.breakpoints.comparison import as_data
-from streamweave_lab.engine.breakpoints.search import When
+from streamweave_lab.engine.breakpoints.comparison import When, as_data
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped

@@ -79,7 +79,7 @@ def _row(name: str, field: FieldDescription | None, changes: list[str]) -> dict[
     return row | {
         "types": [_choice(kind, share, type=kind) for kind, share in field.types.items()],
         "missing": [_choice("missing", field.missing, type="NoneType")] if field.missing else [],
-        "distinct": f"{field.distinct:,}",
+        "distinct": field.distinct_text,
         "range": field.range,
         "figures": ", ".join(f"{word} {figure(number)}" for word, number in figures.items() if number is not None),
         "values": [_choice(value, share, value=value) for value, share in values],

@@ -36,7 +36,7 @@ class FieldDescription:
     missing: float
     """The share of items that lack the field, or have None, NaN or NaT there."""
     distinct: int
-    """How many different values were seen."""
+    """How many different values were seen; 0 for a record, whose fields have rows of their own."""
     commonest: dict[str, float]
     """The share of up to ten values, by their text. Texts are quoted, and a list is given by its length."""
     min: int | float | str | None = None
@@ -55,6 +55,11 @@ class FieldDescription:
     def type(self) -> str:
         """The types in words, such as "float" or "float 97 %, str 3 %"."""
         return shares_text(self.types) if len(self.types) > 1 else next(iter(self.types), "")
+
+    @property
+    def distinct_text(self) -> str:
+        """The number of different values; "" without any."""
+        return f"{self.distinct:,}" if self.distinct else ""
 
     @property
     def range(self) -> str:
@@ -137,7 +142,7 @@ class Description:
         if len(self.fields) > _PRINTED_FIELDS:
             summary += f" These are {_PRINTED_FIELDS} of {len(self.fields):,} fields; to_pandas() has all."
         rows: list[Sequence[str]] = [
-            (each.name, each.type, share_text(each.missing), f"{each.distinct:,}", each.range, _values_text(each))
+            (each.name, each.type, share_text(each.missing), each.distinct_text, each.range, _values_text(each))
             for each in self.fields[:_PRINTED_FIELDS]
         ]
         return summary, ("field", "type", "missing", "distinct", "range", "values"), rows

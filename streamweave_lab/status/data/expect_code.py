@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from decimal import ROUND_CEILING, ROUND_FLOOR, Context
+from math import ceil, floor
 from typing import NamedTuple
 
 from streamweave_lab.masking.hiding import MASK
@@ -55,14 +56,15 @@ def _rule_for(field: FieldDescription, description: Description) -> _Rule | None
     is_steady = not (field.trend or is_time(field))
     if is_steady and values >= FEWEST_ITEMS and not description.is_redacted:
         if field.percentiles and field.types.keys() <= {"int", "float", "Decimal"}:
-            low, high = _wider(field.percentiles[0], field.percentiles[100])
+            low, high = _wider(field.percentiles[0], field.percentiles[100], are_whole=field.type == "int")
             return _Rule("{}_in_range", f"{{}}.is_between({low}, {high})", f"{low} <= {{}} <= {high}")
         choices = ", ".join(sorted(field.commonest))
         has_all_choices = len(field.commonest) == field.distinct <= values / _ITEMS_FOR_EACH_CHOICE
         are_whole = MASK not in choices and "…" not in choices
         if field.type == "str" and has_all_choices and are_whole:
             return _Rule("{}_is_known", f"{{}}.is_in([{choices}])", f"{{}} in [{choices}]")
-    return None if field.missing else _Rule("has_{}", "{}.is_not_null()", "{} is not None")
+    may_be_missing = field.missing or field.min == ""  # an empty cell of a CSV file is missing to a rule
+    return None if may_be_missing else _Rule("has_{}", "{}.is_not_null()", "{} is not None")
 
 
 def _code_of(rule: _Rule, field: FieldDescription) -> str | None:
@@ -82,11 +84,13 @@ def _code_of(rule: _Rule, field: FieldDescription) -> str | None:
     return f"lambda item: {unless_missing}{rule.as_python.replace('{}', value, 1)}"
 
 
-def _wider(low: float, high: float) -> tuple[str, str]:
+def _wider(low: float, high: float, *, are_whole: bool) -> tuple[str, str]:
     """Return round numbers around a range, with half its width to spare at each end. They do not cross zero."""
     spare = high / 2 - low / 2 or abs(high) / 2
     lowest = max(low - spare, 0 if low >= 0 else -1e308)
     highest = min(high + spare, 0 if high < 0 else 1e308)
+    if are_whole:
+        lowest, highest = floor(lowest), ceil(highest)
     return _rounded(lowest, ROUND_FLOOR), _rounded(highest, ROUND_CEILING)
 
 

@@ -24,8 +24,8 @@ from streamweave_lab.engine.questions.routing import answer_of
 from streamweave_lab.jupyter.panels.data import Pictures
 from tests.benchmarks.report import Result, alone, answer, sized, told
 
-SECONDS = sized(4.0, quick=0.3)
-PAUSES = 12
+SECONDS = sized(8.0, quick=0.3)
+PAUSES = 20
 """As LOOK_PAUSES in the front end."""
 
 

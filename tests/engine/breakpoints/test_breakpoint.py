@@ -268,3 +268,12 @@ def test_an_attached_run_sends_data_with_the_token():
         await run.drain()
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("when", [sw.col("user").is_null(), {"field": "user", "op": "is_null"}, NEGATIVE, AS_DATA])
+@pytest.mark.parametrize("keep", [sw.col("n") >= 0, lambda _: True])
+@virtually
+async def test_the_cells_of_a_csv_file_are_read_as_a_filter_would_read_them(when, keep, tmp_path):
+    pd.DataFrame([row | {"user": None if row["n"] in BAD else "ann"} for row in ROWS]).to_csv(tmp_path / "a.csv")
+    flow = sw.connectors.CSV("rows", tmp_path / "a.csv") >> sw.Filter("parse", keep) >> sw.Count("out")
+    assert [int(row["n"]) for row in await hits(sw.Graph("shop", flow).start(), when)] == BAD

@@ -10,7 +10,7 @@ const LEAST_PAUSE = 1000;
 /** The pause is so many times as long as the answer took, so that a costly question takes a fifth of the time. */
 const PAUSES = 4;
 /** For questions whose listening at ports takes some of the run's time too. */
-export const LOOK_PAUSES = 12;
+export const LOOK_PAUSES = 20;
 /** The run forgets a reader after 10 s. */
 const LONGEST_PAUSE = 8000;
 

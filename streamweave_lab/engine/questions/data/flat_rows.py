@@ -106,21 +106,21 @@ class Flattener:
             item = redact_row(texts.redact, self._port, item)
             if not (texts.may_split(item) or is_number(item)):
                 item = show_text(item, _READ_CHARACTERS)
-        if not _is_record(item):
+        if not is_record(item):
             self.paths.setdefault("value", ())
             return {"value": self._plain("value", item)}
         row: FlatRow = {}
         unmasked_below = 0 if texts.secrets.any else _SHORT_NUMBER
         records = [(self._root, item)]
         for outer, record in records:  # it grows meanwhile, so that outer fields come first
-            for key, value in _members(record):
+            for key, value in members_of(record):
                 inner = outer.inner.get(key) or self._add_field(outer, record, key)
                 if inner is None:
                     continue
                 name, kind = inner.name, type(value)
                 if (kind is int or kind is float) and -unmasked_below < value < unmasked_below:
                     row[name] = value
-                elif kind is str or not _is_record(value):
+                elif kind is str or not is_record(value):
                     row[name] = self._plain(name, value)
                 else:
                     row[name] = Other(kind.__name__, 0, "")
@@ -179,12 +179,13 @@ class Flattener:
         return f"{masked[:LONGEST_CELL]}…{crc32(ends.encode(errors='replace'), len(text))}"
 
 
-def _is_record(value: Any) -> bool:
+def is_record(value: Any) -> bool:
+    """Return whether a value has fields that may be shown."""
     kind: Any = type(value)
     return kind is dict or is_split(value) or kind.__repr__ is Struct.__repr__
 
 
-def _members(record: Any) -> Iterable[tuple[Any, Any]]:
+def members_of(record: Any) -> Iterable[tuple[Any, Any]]:
     """Return the fields that a table would show, but more of them."""
     if type(record) is tuple:
         return enumerate(record[: MOST_FIELDS + 1])

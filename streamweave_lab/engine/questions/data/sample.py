@@ -12,6 +12,8 @@ from typing import Any
 
 Weighted = tuple[float, dict[str, Any]]
 
+_FEW_ROWS = 100
+"""So many rows always fit, however wide they are, because a comparison needs some dozens."""
 _FEWEST_CELLS = 20
 """A row counts as at least so many cells, so that narrow rows are not too many either."""
 
@@ -32,7 +34,7 @@ class Sample:
         kept = [(max(weight, threshold), row) for weight, row in rows if random() * threshold < weight]
         self.rows += kept
         self._cells += sum(max(len(row), _FEWEST_CELLS) for _, row in kept)
-        if self._cells > self._most_cells and len(self.rows) > 1:
+        if self._cells > self._most_cells and len(self.rows) > _FEW_ROWS:
             too_many, self.rows = self.rows, []
             self._cells = 0
             self._threshold = 2 * sum(weight for weight, _ in too_many) / len(too_many)

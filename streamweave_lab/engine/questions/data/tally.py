@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from heapq import nlargest
-from itertools import accumulate, pairwise
+from itertools import accumulate, islice, pairwise
 from math import isfinite, sqrt
 from typing import Any
 
@@ -22,8 +22,9 @@ from streamweave_lab.engine.questions.data.flat_rows import DEEPEST, MOST_FIELDS
 from streamweave_lab.engine.questions.data.look import seen_text
 from streamweave_lab.engine.questions.data.overflow import Counted, Moments, Overflow, numbers_in
 from streamweave_lab.engine.questions.data.sample import Weighted
+from streamweave_lab.graph.values.kinds import is_numeral
 from streamweave_lab.grouping import grouped, totals
-from streamweave_lab.showing import cut_to, printable_line, show_text
+from streamweave_lab.showing import cut_to, printable_line, show_text, some_of
 from streamweave_lab.status.data.description import Description, FieldDescription
 
 _LISTED = 10
@@ -78,18 +79,25 @@ class _FieldTally:
         self.overflow.add(self.counts)
         self.counts = defaultdict(float, kept)
 
+    def has_numerals(self) -> bool:
+        """Return whether most of the first different values are numbers written as text, as in a CSV file."""
+        first = [*islice(self.counts, _LISTED)]
+        return 2 * sum(map(is_numeral, first)) > len(first)
+
     def described(self, name: str, path: Path | None, items: float) -> FieldDescription:
         """Return the field's row. `items` is the weight of all rows."""
         counts, overflow = self.counts, self.overflow
         present = sum(self.types.values())
         commonest = totals((text_of(value), counts[value]) for value in _commonest(counts, _LISTED))
+        commonest.pop("", None)  # it stands for all records
+        distinct = min(overflow.distinct(counts), round(present)) if overflow else len(counts)
         described = FieldDescription(
             name,
             path,
             types={kind: round(self.types[kind] / items, _DIGITS) for kind in _commonest(self.types, _LISTED)},
             missing=abs(round(1 - present / items, _DIGITS)),
-            distinct=min(overflow.distinct(counts), round(present)) if overflow else len(counts),
-            commonest={text: round(count / items, _DIGITS) for text, count in commonest.items() if text},
+            distinct=distinct if commonest else 0,
+            commonest={text: round(count / items, _DIGITS) for text, count in commonest.items()},
             trend=self._trend(),
         )
         if not counts:
@@ -208,6 +216,9 @@ class Tally:
             sentences.append("Where values are many, their number and their shares are estimates.")
         if self.has_more_fields:
             sentences.append(f"Some fields are left out, because they are too many or over {DEEPEST} levels deep.")
+        if numerals := [each.name for each in fields if self._fields[each.name].has_numerals()]:
+            remedy = 'types="guess" of a file, or .cast(float), makes numbers of them'
+            sentences.append(f"The numbers in {some_of(numerals, 3)} are texts; {remedy}.")
         if self.is_redacted:
             sentences.append("These are the items as the graph's redact shows them.")
         effective_size = self._weight**2 / (self._squared_weight or 1)  # by Kish's formula

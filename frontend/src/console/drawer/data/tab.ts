@@ -33,8 +33,8 @@ const MANY_FIELDS = 12;
 function examplesText({ found, reason }: Reply<Examples>): string {
   if (!found) return `no answer: ${reason}`;
   if (!found.passed) return "no such item is among those that are kept now.";
-  const some = found.passed > found.items.length ? `${found.items.length} of the ` : "";
-  return `${some}${counted(found.passed, "item")} seen.`;
+  const some = found.passed > found.items.length ? `; these are ${found.items.length} of them` : "";
+  return `${counted(found.passed, "such item")} seen${some}.`;
 }
 
 export function dataTab(link: Link, subject: Subject, reader: string): Part {
