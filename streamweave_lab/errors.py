@@ -206,6 +206,10 @@ class NoSuchFieldError(StreamweaveError, LookupError):
     """An item lacks a field that was given by name. The message suggests similar names."""
 
 
+class BrokenRuleError(StreamweaveError):
+    """A rule of an `Expect` with `strict=True` has held for too few items."""
+
+
 class HoldFullError(StreamweaveError):
     """A node that keeps keys or waiting items got more of them than its limit `hold` allows."""
 

@@ -65,6 +65,7 @@ NO_DURATIONS = {
     "Call.__init__ backoff",  # a factor
     "Call.__init__ rate",  # calls a second
     "Rate.__init__ limit",  # calls or costs a second
+    "Expect.__init__ at_least",  # a share
     "HTTP.__init__ start",  # a cursor
     "Kafka.__init__ start",  # a moment
     "Redis.__init__ start",  # a moment

@@ -164,7 +164,16 @@ class ClusterRun(BaseRun):
             return None
         shown = failed.error or failed.message
         error = self._cluster.error or RemoteError(failed.traceback or shown)
-        failure = RunFailedError(self.name, failed.node or "", None, error, item_shown=failed.item, error_shown=shown)
+        has_port = any(each.name == failed.node and "error" in each.items_out for each in self.status().nodes)
+        failure = RunFailedError(
+            self.name,
+            failed.node or "",
+            None,
+            error,
+            has_error_port=has_port,
+            item_shown=failed.item,
+            error_shown=shown,
+        )
         failure.__cause__ = masked_cause(error, self._cluster.secrets.hide)
         return failure
 

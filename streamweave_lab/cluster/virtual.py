@@ -141,6 +141,8 @@ def run_shards_to_end(graph: Graph, config: Config | None, shards: int) -> Shard
     status = ended.status()
     if how_ended(status) == "finished":  # a shard cannot tell whether a join has matched on another one
         warn_of_no_matches(graph, ended._first.execution.events, tallies_in(status), status.events)
+    for node in status.nodes:
+        ended._first.execution.trends.warn_at_the_end(node.name, node.rules)
     return ended
 
 

@@ -39,6 +39,11 @@ def rows_where(expression: Expression, columns: Columns) -> Array:
     return np.flatnonzero(work_of("logic.condition")(expression, columns).values)
 
 
+def rows_unless(expression: Expression, columns: Columns) -> Array:
+    """Return the indexes of the rows for which an expression is false or missing. Raises: NeedsRows."""
+    return np.flatnonzero(~work_of("logic.condition")(expression, columns).values)
+
+
 @cache
 def work_of(name: str) -> Work:
     """Return a function of `operations/` by a name such as "logic.comparison". Those files import this one."""

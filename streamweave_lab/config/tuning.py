@@ -180,6 +180,13 @@ def _speed(value: Any) -> float:
     return _plain(value)
 
 
+def checked_share(value: Any) -> float:
+    """Return a share as a plain number. Raises: ValueError, whose message is the rule."""
+    if isinstance(value, bool) or not isinstance(value, Real) or not 0 <= _plain(value) <= 1:
+        raise ValueError("must be a share from 0 to 1, such as 0.99")
+    return _plain(value)
+
+
 def _seconds(value: Any) -> float:
     try:
         return _plain(as_seconds("", "", value))
@@ -223,4 +230,5 @@ _CHECKS: dict[str, Callable[[Any], float | None]] = {
     "every": _seconds_above_zero,
     "items": _count,
     "seconds": _seconds_above_zero,
+    "at_least": checked_share,
 }

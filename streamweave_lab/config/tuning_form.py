@@ -42,6 +42,7 @@ _ARGUMENTS = (
     Setting("every", "duration", description="The time from one item to the next", limits={"gt": 0}),
     Setting("items", "integer", description="How many items it lets pass", limits={"ge": 1}, unit="in each period"),
     Setting("seconds", "duration", description="The length of a period", limits={"gt": 0}),
+    Setting("at_least", "number", description="The share for which each rule must hold", limits={"ge": 0, "le": 1}),
 )
 _BY_NAME = {each.name: each for each in _ARGUMENTS}
 

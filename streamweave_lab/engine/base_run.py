@@ -308,6 +308,7 @@ class BaseRun(AnyRun, Run):
         - `lag` and `idle_after` of a source or a SetTime. A watermark never goes back, so after a greater lag it
           waits until the items have caught up.
         - `speed` or `every` of a paced Replay or a recorded sample. The source continues from its current position.
+        - `at_least` of an Expect that is not strict.
         - `items` and `seconds` of a Throttle. Periods that have already begun get the new rate.
 
         Durations are seconds, or text such as "70s". None turns off `timeout`, `rate` or `idle_after`; in a file, write

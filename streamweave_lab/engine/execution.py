@@ -45,6 +45,7 @@ from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.pending_calls import Hang
 from streamweave_lab.engine.core.snapshots.first_values import note_first_values, renew
 from streamweave_lab.engine.core.turns import Core
+from streamweave_lab.engine.core.watchers.rules import RuleWatch
 from streamweave_lab.engine.core.watchers.tally import Tally
 from streamweave_lab.engine.events.abandoned import describe_drops, describe_progress, report_abandoned
 from streamweave_lab.engine.events.event_log import Events
@@ -204,6 +205,8 @@ class Execution:
         for runner in self.core.runners:
             if gauge := runner.watcher(Gauge):  # it keeps examples of late items
                 gauge.write = self.events.texts.item
+            if rules := runner.watcher(RuleWatch):
+                rules.texts = self.events.texts
         for calls in self.call_watches:
             calls.report = self.events.add
             calls.write = self.events.texts.item
@@ -537,6 +540,9 @@ class Execution:
             self.act(core.take_facts())
         if self.graph.cluster_run is None:  # else the coordinator warns once, for all shards
             self.events.warn_of_leftovers(self.losses, is_orderly=self._has_finished)
+            for runner in core.runners:
+                if self.failure is None and (rules := runner.watcher(RuleWatch)):
+                    self.trends.warn_at_the_end(runner.node.name, rules.rules())
             if self._has_finished and not self.is_suspending and self.resume_from is None:  # it has seen all items
                 counts = {each.node.name: tally.counts() for each in core.runners if (tally := each.watcher(Tally))}
                 if tallies := [(name, each["judged"], each["passed"]) for name, each in counts.items()]:

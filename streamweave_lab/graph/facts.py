@@ -103,6 +103,8 @@ class Facts(NamedTuple):
 
     drops: str = ""
     """If it may leave an item out: the words that follow its name to say why, such as "filtered it out"."""
+    optional_ports: Collection[str] = ()
+    """The outputs that need no edge, besides those that need none in any node."""
     resends: bool = False
     """Whether a result may replace an earlier one of its key."""
     sends_versions: bool = False
@@ -193,6 +195,8 @@ class Facts(NamedTuple):
     state: State | None = None
     limits: Callable[[], Collection[Bound]] | None = None
     tally: TallyRule | None = None
+    rules: tuple[str, ...] = ()
+    """The names of the rules that it checks. Such a node is an `Expect`."""
 
     @property
     def passes_fields(self) -> bool:

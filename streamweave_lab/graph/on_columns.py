@@ -31,6 +31,8 @@ class Wanted(NamedTuple):
     """The columns that nodes keep or write as Arrow arrays; None for all."""
     only: frozenset[str] | None = None
     """If set, nobody can see any other column, so the source need not read it."""
+    tested: frozenset[str] = frozenset()
+    """Those of `fields` that are only tested for missing values, which is cheap whatever they hold."""
 
 
 class InColumns:
@@ -87,6 +89,10 @@ class TakesColumns(OnColumns):
         facts = facts_of(cast(Any, self))
         fields = frozenset(name for read in facts.reads for name in read.fields or ())
         return "it has a function instead of sw.col" if facts.functions else fields
+
+    def _fields_tested(self) -> frozenset[str]:
+        """Return those of the needed fields that it is known to test only for missing values."""
+        return frozenset()
 
     def _take_columns(self, columns: Any, times: Any) -> None:
         """Do with columns exactly what `on_batch` does with their rows. Raises: NeedsRows."""

@@ -67,7 +67,7 @@ class Outlet(Generic[O_co]):
     @overload
     def __rshift__(self, target: Step[O_co, T]) -> Path[T]: ...
     @overload
-    def __rshift__(self, target: Part[O_co, T] | Path[T]) -> Path[T]: ...
+    def __rshift__(self, target: Part[O_co, T] | Passage[O_co, T] | Path[T]) -> Path[T]: ...
     @overload
     def __rshift__(self, target: Inlet[O_co] | ClosedPath) -> ClosedPath: ...
     def __rshift__(self, target: Any) -> Any:
@@ -81,6 +81,10 @@ class Outlet(Generic[O_co]):
         last = target._last if isinstance(target, ClosedPath) else drawn
         kind = Path if isinstance(target, Outlet) else ClosedPath
         return kind(edges, (*tail.parts, *head.parts), _start_of(self), target, last)
+
+
+class Passage(Inlet[I_contra], Outlet[O_co]):
+    """A node through which a path goes on, as through a Step, but which has no port `error`."""
 
 
 @dataclass(frozen=True, eq=False, repr=False)

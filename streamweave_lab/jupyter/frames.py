@@ -62,6 +62,7 @@ def topology(status: Status, url: str | None = None) -> dict[str, Any]:
             }
             | ({"sets_time": True} if "sets time" in node.traits else {})
             | ({"has_keys": True} if "has keys" in node.traits else {})
+            | ({"has_rules": True} if "checks rules" in node.traits else {})
             | ({"part": list(node.part)} if node.part else {})
             for node in status.nodes
         ],

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.combining.enrich import Enrich
     from streamweave_lab.operators.combining.join import IntervalJoin, WindowJoin
     from streamweave_lab.operators.combining.merge import Merge, Zip
+    from streamweave_lab.operators.expect import Expect
     from streamweave_lab.operators.frames.map_batches import MapBatches
     from streamweave_lab.operators.keyed.keyed_step import KeyedStep, Timer
     from streamweave_lab.operators.keyed.per_key import PerKey
@@ -69,6 +70,7 @@ __all__ = [
     "Deduplicate",
     "Delay",
     "Enrich",
+    "Expect",
     "Filter",
     "FlatMap",
     "Fold",
@@ -127,6 +129,7 @@ _NAMES_BY_MODULE = {
     "keyed.keyed_step": ("KeyedStep", "Timer"),
     "set_time": ("SetTime",),
     "frames.map_batches": ("MapBatches",),
+    "expect": ("Expect",),
     "map": ("Filter", "FlatMap", "Map", "MapAsync"),
     "combining.merge": ("Merge", "Zip"),
     "keyed.per_key": ("PerKey",),

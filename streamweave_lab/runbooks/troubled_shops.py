@@ -16,9 +16,10 @@ from pathlib import Path
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import live
 from streamweave_lab.connectors.files.write.lines.sink import JSONLinesFile
+from streamweave_lab.graph.fields.expressions import col
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import END, Poll, Source, Wait
-from streamweave_lab.operators import Count, Deduplicate, Lookup, Map, MapAsync, count
+from streamweave_lab.operators import Count, Deduplicate, Expect, Lookup, Map, MapAsync, count
 from streamweave_lab.operators.windows.sizes import Tumbling
 from streamweave_lab.operators.windows.window import Window
 from streamweave_lab.runbooks.orders import TOTAL, Orders, OrdersConfig, numbered_rows
@@ -169,3 +170,10 @@ def with_prices() -> Graph:
     orders = Orders("orders")
     prices = Lookup("prices", [{"article": "tea", "price": 3}], on="article")
     return Graph("shop", numbered_rows(orders), orders >> Map("article", _article) >> prices >> Count("priced"))
+
+
+def with_rules() -> Graph:
+    """Return a shop that expects known articles. It gets none while the file `capitals` exists."""
+    orders = Orders("orders")
+    checks = Expect("checks", known=col("article") == "tea")
+    return Graph("shop", numbered_rows(orders), orders >> Map("article", _article) >> checks >> Count("checked"))

@@ -34,6 +34,7 @@ from streamweave_lab.status.outside import Delivery, ServerStatus, SplitLag
 from streamweave_lab.status.run_end import RunEnd
 from streamweave_lab.status.signals.durations import Durations
 from streamweave_lab.status.signals.figures import CheckpointRecord, Finding, Limit, ProcessStatus
+from streamweave_lab.status.signals.rule_counts import RuleStatus
 
 STATUS_VERSION = 1
 MAX_EVENTS = 200
@@ -247,8 +248,8 @@ class NodeStatus(_Document):
     supervision: str | None = None
     """Its policy in the graph's `supervise`, such as "restart"; None if its failure fails the run."""
     traits: tuple[str, ...] = ()
-    """The node's declared traits: "filters", "makes windows", "replays", "has timers", "has keys", "holds by clock" or
-    "paced", which is a Call with a Rate."""
+    """The node's declared traits: "filters", "makes windows", "replays", "has timers", "has keys", "holds by clock",
+    "checks rules" or "paced", which is a Call with a Rate."""
     limited_by: str | None = None
     """Of a Call: why it makes no more calls, if that is not its slots, such as "its rate of 300/min is the limit"."""
     call_duration: Durations | None = None
@@ -280,6 +281,10 @@ class NodeStatus(_Document):
     """Those of them that it has passed on or matched."""
     recent_yield: float | None = None
     """The share of the items that it has lately judged, which it has `passed`: 0 to 1."""
+    rules: tuple[RuleStatus, ...] | None = None
+    """Of an Expect: the counts and examples of each rule. None in the nodes of `Status.shards`."""
+    recent_shares: dict[str, float] | None = None
+    """Of a running Expect: by rule, the share of the recent items for which it held."""
     part: tuple[str, ...] = ()
     """The name of each `sw.Part` that it belongs to, the outermost first."""
 

@@ -125,6 +125,15 @@ def of_splits(field: str) -> Callable[[Status], Rows]:
     )
 
 
+def of_rules(field: str) -> Callable[[Status], Rows]:
+    """Return a reader for a field of each rule of an Expect."""
+    return lambda status: (
+        ((status.graph, node.name, rule.name), getattr(rule, field))
+        for node in status.nodes
+        for rule in node.rules or ()
+    )
+
+
 def reachable(status: Status) -> Iterator[Row]:
     """Return 1 or 0 for each node that knows whether it can reach its server.
 
@@ -430,6 +439,14 @@ FAMILIES = (
     Family(
         "queue_wait_seconds", "counter", "Time that the items received on a port have waited for it, all together.",
         PORT, of_edges("wait_seconds"), "s",
+    ),
+    Family(
+        "rule_checked_items", "counter", "Items on which an Expect has checked a rule.",
+        (*NODE, "rule"), of_rules("checked"), "{item}",
+    ),
+    Family(
+        "rule_broken_items", "counter", "Checked items that broke the rule.",
+        (*NODE, "rule"), of_rules("broken"), "{item}",
     ),
     Family(
         "limit_used_ratio", "gauge", "The used share of a limit that can end the run.",

@@ -39,6 +39,7 @@ MODULES = (
     "folders",
     "tables",
     "operators",
+    "rules",
     "postgres_table",
     "redis_streams",
     "kafka",

@@ -501,6 +501,12 @@ async def a_filter_that_closes(world: World, _: Process) -> None:
     _shout(world)
 
 
+@cause()
+async def items_that_break_a_rule(world: World, _: Process) -> None:
+    _branch(world, lambda: sw.Expect("branch", lower=sw.col("key") == sw.col("key").str.to_lowercase(), at_least=0.9))
+    _shout(world)
+
+
 # --- Configuration ---
 
 

@@ -85,6 +85,7 @@ EXPECTED = {
     "a lookup that never matches": _expect(NoMatches=14),
     "a join that never matches": _expect(NoMatches=14),
     "a filter that closes": _expect(YieldCollapsed=15),
+    "items that break a rule": _expect(RuleBroken=10),
     "a refused reload": _expect(ReloadFailed=3),
     "a reload that is rolled back": _expect(ReloadFailed=4),
     "folded metrics": _expect(MetricsFolded=17),

@@ -78,6 +78,7 @@ NAMED = {
     Cause.OLD_DATA: ("items that arrive old",),
     Cause.NO_MATCHES: ("a lookup that never matches", "a join that never matches"),
     Cause.COLLAPSED_YIELD: ("a lookup that stops matching", "a filter that closes"),
+    Cause.BROKEN_RULE: ("items that break a rule",),
 }
 EXPECTED = {planted: cause for cause, names in NAMED.items() for planted in names}
 DOWN = "nothing answers"
@@ -93,7 +94,7 @@ def node_at_fault(case: Case) -> str | None:
         return service.sink
     if case.cause == "a slow sink":
         return "audit"
-    in_branch = (Cause.GROWING_STATE, Cause.OUT_OF_MEMORY, Cause.NO_MATCHES, Cause.COLLAPSED_YIELD)
+    in_branch = (Cause.GROWING_STATE, Cause.OUT_OF_MEMORY, Cause.NO_MATCHES, Cause.COLLAPSED_YIELD, Cause.BROKEN_RULE)
     if cause in in_branch or case.cause == "a hold that fills":
         return "branch"
     if cause in (Cause.FUTURE_TIME, Cause.SAME_TIME, Cause.QUIET_SPLIT) or case.cause == "one of two sources silent":

@@ -9,6 +9,8 @@ export interface GraphNode {
   /** Whether it is a step that makes watermarks, as a source does. */
   sets_time?: boolean;
   has_keys?: boolean;
+  /** Whether it is an Expect. */
+  has_rules?: boolean;
   /** The parts that it belongs to, the outermost first. */
   part?: string[];
   ins: string[];

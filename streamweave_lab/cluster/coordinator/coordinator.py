@@ -402,6 +402,7 @@ class Coordinator:
         if self.has_adopted and self.store.lease is not None:  # the shards may have ended before the record began
             await self.begin_record()
         self._warn_of_no_matches()
+        self._warn_of_rules()
         status = self._status()
         wanted = self.orders.wanted
         self.store.thread.submit(self._end_in_store)
@@ -426,6 +427,14 @@ class Coordinator:
         ends = {how_ended(each) for each in self.roster.statuses().values()}
         if ends <= {"finished", "drained"} and not self.roster.working():
             for warning in warn_of_no_matches(self.plan.graph, self.events, tallies_in(self._status())):
+                say_under_the_cell(self.name, warning.message, is_warning=True)
+
+    def _warn_of_rules(self) -> None:
+        """Warn of the rules that have held for too few items on all shards together, unless a shard has failed."""
+        if any(each.state == "failed" for each in self.roster.statuses().values()):
+            return
+        for node in self._status().nodes:
+            if warning := self._trends.warn_at_the_end(node.name, node.rules):
                 say_under_the_cell(self.name, warning.message, is_warning=True)
 
     async def unload_job(self) -> None:

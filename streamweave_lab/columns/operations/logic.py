@@ -44,7 +44,11 @@ def comparison(expression: Expression, left: Vector, right: Vector) -> Vector:
 
 def is_null(expression: Expression, columns: Columns) -> Vector:
     """Return which values are missing."""
-    missing = values_of(expression.operands[0], columns).missing
+    (operand,) = expression.operands
+    if operand._is_field and operand._meaning is None and columns.block.has_texts(operand.operands[0]):
+        # Labels for many different texts would cost far more than the test.
+        return Vector("bool", columns.block.missing_texts(operand.operands[0], columns.places))
+    missing = values_of(operand, columns).missing
     return Vector("bool", np.zeros(len(columns), bool) if missing is None else missing)
 
 

@@ -13,7 +13,10 @@ from contextlib import suppress
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.signals.figures import Finding
 from streamweave_lab.status.signals.judge import Judge, Judgement
+from streamweave_lab.status.signals.rule_counts import RuleStatus
+from streamweave_lab.status.signals.rules import BROKEN_RULE, finding_of, is_low
 from streamweave_lab.status.signals.yields import NO_MATCHES, Tally, warnings_at_the_end
 
 _USUAL_SECONDS = 2.0
@@ -34,6 +37,8 @@ class TrendWatch:
         self._memory_ratio = 0.0
         self._gap = _HURRIED_SECONDS
         self._timer: asyncio.TimerHandle | None = None
+        self._warned: set[str | None] = set()
+        """The nodes whose broken rules have had their warning."""
 
     def judgement_in(self, state: str) -> Judgement:
         """Return the last judgement. A failed run keeps it, because it may tell why. From any thread."""
@@ -75,8 +80,29 @@ class TrendWatch:
             self._events.add("finding.ended", message, node=each.node, code=each.cause, subject=each.limit)
         for each in began:
             self._events.add(
-                "finding.began", each.sentence, level="warning", node=each.node, code=each.cause, subject=each.limit
+                "finding.began",
+                each.sentence,
+                level="warning",
+                node=each.node,
+                code=each.cause,
+                subject=each.limit,
+                quotes=each.quotes,
             )
+            if each.cause == BROKEN_RULE:  # a script shows no findings, and may never end
+                self._warn_once(each)
+
+    def warn_at_the_end(self, node: str, rules: Iterable[RuleStatus] | None) -> EventStatus | None:
+        """Add and return a warning if a rule has held for too few of all items, unless the node has had one."""
+        low = [*filter(is_low, rules or ())]
+        return self._warn_once(finding_of(node, low, 0.0)) if low else None
+
+    def _warn_once(self, found: Finding) -> EventStatus | None:
+        if found.node in self._warned:
+            return None
+        self._warned.add(found.node)
+        return self._events.add(
+            "data.broken_rule", found.sentence, level="warning", node=found.node, code=found.cause, quotes=found.quotes
+        )
 
 
 def warn_of_no_matches(

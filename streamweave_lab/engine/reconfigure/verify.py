@@ -1,8 +1,9 @@
 """Judge whether a run does worse after a configuration change than before it, so that the change is rolled back.
 
-A run does worse if it has a new reason not to be ready, if a node has restarted, or if a node rejects a clearly larger
-share of its items or must try them again. The judgement compares readings of the nodes' counters, each of which is a
-`Health`. A much worse latency or yield is a *setback*: it may be intended, so it counts only if the caller asks.
+A run does worse if it has a new reason not to be ready, if a node has restarted, if a node rejects a clearly larger
+share of its items or must try them again, or if a rule of an Expect falls short. The judgement compares readings of the
+nodes' counters, each of which is a `Health`. A much worse latency or yield is a *setback*: it may be intended, so it
+counts only if the caller asks.
 """
 
 from __future__ import annotations
@@ -13,8 +14,11 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from streamweave_lab.graph.facts import Facts
+from streamweave_lab.graph.values.shares import shortfall_text
 from streamweave_lab.status.signals.durations import percentile
 from streamweave_lab.status.signals.overview import time_text
+from streamweave_lab.status.signals.rule_counts import RuleStatus
+from streamweave_lab.status.signals.rules import has_worsened
 from streamweave_lab.status.signals.yields import has_collapsed, may_saturate
 
 FEWEST_ERRORS = 3
@@ -45,9 +49,10 @@ class Work:
     """Whether its yield may fall without any change."""
     latencies: Mapping[int, int] = field(default_factory=dict)
     """Of a sink: the counts of its histogram."""
+    rules: Mapping[str, RuleStatus] = field(default_factory=dict)
 
     def with_signals(self, facts: Facts, signals: Mapping[str, Any]) -> Work:
-        """Return it with the yield and latency from these fields of a `NodeStatus`."""
+        """Return it with the yield, latency and rules from these fields of a `NodeStatus`."""
         passed = signals["passed"] or 0
         return replace(
             self,
@@ -55,6 +60,7 @@ class Work:
             passed=passed,
             may_saturate=may_saturate(facts, passed, signals["state_keys"]),
             latencies=signals["latency"].counts if signals["latency"] else {},
+            rules={rule.name: replace(rule, examples=()) for rule in signals["rules"] or ()},
         )
 
 
@@ -105,6 +111,11 @@ def regressions(usual: Health, at_change: Health, now: Health) -> tuple[str, ...
             sentences.append(f"{name} has failed attempts for {rise}")
         if recent.restarts > 0:
             sentences.append(f"{name} has failed and begins again")
+        sentences += (
+            f"in {name}, {shortfall_text(rule.name, rule.checked, rule.broken, rule.at_least)}"
+            for rule in recent.rules.values()
+            if has_worsened(before.rules.get(rule.name, RuleStatus(rule.name, rule.at_least)), rule)
+        )
     return tuple(sentences)
 
 
@@ -127,7 +138,8 @@ def setbacks(usual: Health, at_change: Health, now: Health) -> Iterator[str]:
 def _work_between(earlier: Work, later: Work) -> Work:
     counters = ("items", "errors", "restarts", "failed_attempts", "judged", "passed")
     rises = {name: getattr(later, name) - getattr(earlier, name) for name in counters}
-    return replace(later, **rises, latencies=dict(Counter(later.latencies) - Counter(earlier.latencies)))
+    rules = {name: rule.since(earlier.rules.get(name)) for name, rule in later.rules.items()}
+    return replace(later, **rises, rules=rules, latencies=dict(Counter(later.latencies) - Counter(earlier.latencies)))
 
 
 def _rise(usual_failures: int, usual_items: int, failures: int, items: int) -> str:

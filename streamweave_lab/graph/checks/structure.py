@@ -21,6 +21,7 @@ from streamweave_lab.graph.checks.hooks import missing_logic, uncallable_hooks
 from streamweave_lab.graph.checks.settings import problems_of_settings
 from streamweave_lab.graph.checks.user_functions import kind_of
 from streamweave_lab.graph.code.edits import warn_of_old_code
+from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.graph.fields.times import not_plain_error
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.own_names import keep_attributes_apart
@@ -29,6 +30,11 @@ from streamweave_lab.graph.source import Source, written_options
 
 OPTIONAL_OUTPUTS = {"error", "late", "left_only", "right_only", "excess"}
 """Output ports that need no edge. Items that leave there are failures, or are dropped on purpose and counted."""
+
+
+def is_optional(node: Node, port: str) -> bool:
+    """Return whether an output of a node needs no edge."""
+    return port in OPTIONAL_OUTPUTS or port in declared_facts(node).optional_ports
 
 
 class WarnsAboutGraph:
@@ -146,7 +152,7 @@ def _unconnected_ports(nodes: list[Node], edges: tuple[Edge, ...]) -> Iterator[s
                 hint = ", or derive its class from sw.Node, because a Step always has `in`" if unneeded else ""
                 yield f"nothing leads to {node.name}.{port}; draw an edge to it{hint}"
         for port in node.outputs:
-            if port not in OPTIONAL_OUTPUTS and (node, port) not in connected_outputs:
+            if (node, port) not in connected_outputs and not is_optional(node, port):
                 yield (
                     f"{node.name}.{port} leads nowhere, so its items would be lost; "
                     f"draw an edge from it to a step or a sink"

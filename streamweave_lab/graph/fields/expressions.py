@@ -46,8 +46,9 @@ _MAX_DIGITS = 22
 MAX_DEPTH = 100
 """How many operators may be nested in an expression. Each is a level of calls."""
 WHERE_SETTINGS_WORK = (
-    "sw.setting works in the expressions of Filter, Route, Map, FlatMap, Assign and Iterate, and of aggregates such as "
-    "sw.sum; a function of your own reads the configuration with config=, and a node of your own in configure(config)"
+    "sw.setting works in the expressions of Filter, Route, Map, FlatMap, Assign, Expect and Iterate, and of "
+    "aggregates such as sw.sum; a function of your own reads the configuration with config=, and a node of your own "
+    "in configure(config)"
 )
 _MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<=", "==": "==", "!=": "!="}
 """For each comparison, the one that means the same if its sides are swapped."""

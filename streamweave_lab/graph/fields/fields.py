@@ -10,8 +10,9 @@ If there is no value, as in a tombstone, all its fields are missing.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from datetime import date, datetime
 from difflib import get_close_matches
 from functools import lru_cache
@@ -28,6 +29,7 @@ from streamweave_lab.showing import show
 _NEVER_MISSING = frozenset((str, int, bool, date, bytes, type(None)))
 _MAX_NAMES_SEARCHED = 1000
 _MAX_NAMES_LISTED = 12
+_IS_ABSENT_MISSING = ContextVar("is_absent_missing", default=False)
 ENVELOPE_NAMES = ("value", "topic", "position", "key", "headers", "time", "partition")
 """The fields of a Message. Each hides a field of its value with the same name."""
 
@@ -77,6 +79,16 @@ def field_reader(
         return found
 
     return read
+
+
+@contextmanager
+def absent_as_missing() -> Iterator[None]:
+    """In this block, any field that an item lacks is a missing value, without an error or a warning."""
+    token = _IS_ABSENT_MISSING.set(True)
+    try:
+        yield
+    finally:
+        _IS_ABSENT_MISSING.reset(token)
 
 
 def hint_for(name: str, item: Any) -> str:
@@ -167,6 +179,8 @@ def _counts_as_missing(item: Any, name: str, was_found: Callable[[], bool], *, i
     For a mapping, the running node decides (`excuses`); `was_found()` tells it whether any item has had the field.
     Other objects all have the fields of their class, so the name must be wrong.
     """
+    if _IS_ABSENT_MISSING.get():
+        return True
     row = item._inner() if is_envelope(item) else item
     if row is None and is_envelope(item):  # a tombstone, which says nothing about the names of other items
         return True

@@ -62,7 +62,7 @@ def setting(
     If you start the graph with a Config of your own, `name` is a field of that, with dots for sections. Then the
     field's type and default count, and the limits of both.
 
-    Settings work in Filter, Route, Map, FlatMap, Assign and Iterate, and in aggregates such as `sw.sum`, where a change
+    Settings work in Filter, Route, Map, FlatMap, Assign, Expect and Iterate, and in aggregates, where a change
     holds for later items and open windows keep what they have. They are refused where a change would spoil state, as in
     `key=` and `time=`, and in your own nodes and functions, which read the configuration instead.
 

@@ -13,6 +13,7 @@ from dataclasses import replace
 from typing import Any
 
 from streamweave_lab.errors import (
+    BrokenRuleError,
     CallTimeoutError,
     ConfigError,
     DrilledError,
@@ -32,6 +33,7 @@ Redact = Callable[[str, Any], Any]
 """A function `redact(port, item)`, such as `redact("parse.out", row)`, that returns what may be shown of the item."""
 
 QUOTE_NO_ITEM = (
+    BrokenRuleError,
     CallTimeoutError,
     ConfigError,
     DrilledError,

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.checks.structure import OPTIONAL_OUTPUTS, check_drawing
+from streamweave_lab.graph.checks.structure import check_drawing, is_optional
 from streamweave_lab.graph.drawing.shape import plain_text, shape_of, size_text
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.parts.membership import Membership, membership_in, outermost_parts, supervision_in
@@ -207,7 +207,9 @@ class Part(Inlet[I_contra], Outlet[O_co]):
         return ports[0]._head()
 
     def _tail(self) -> Side:
-        needed = [port for name, port in self.outputs.items() if name.rpartition(".")[2] not in OPTIONAL_OUTPUTS]
+        needed = [
+            port for name, port in self.outputs.items() if not is_optional(port.ends[0].node, name.rpartition(".")[2])
+        ]
         ports = [self.outputs["out"]] if "out" in self.outputs else needed
         if not ports:
             raise GraphError(f"part {self.name!r} has no open output; end the path with it, or give it outputs=")

@@ -34,6 +34,8 @@ LEASE_SECONDS = 15.0
 """A drawer whose page has vanished counts as open for this long. Open drawers report every 5 s."""
 _RETRY_SECONDS = 2.0
 """The wait after a question that failed, such as one that was over a server's rate limit."""
+_RULES_SECONDS = 1.0
+"""The least time between two readings of the rules of an Expect, each of which takes a whole Status."""
 _LAGS_SECONDS = 1.0
 """The least time between two updates of the splits' lags (how far each is behind), which may be a thousand rows."""
 
@@ -50,6 +52,8 @@ class _View:
     """The nodes whose refusals it shows."""
     source: str
     """The source whose splits it shows; empty if it shows none."""
+    checker: str
+    """The node whose rules it shows; empty if it shows none."""
     until: float = 0.0
     """When the subscription expires."""
     pending_peek: Future[Peeked] | None = None
@@ -62,6 +66,8 @@ class _View:
     sent_lags: tuple[SplitLag, ...] = ()
     next_lags_at: float = 0.0
     """When the lags may be sent again."""
+    sent_rules: list[dict[str, Any]] | None = None
+    next_rules_at: float = 0.0
 
 
 class DrawerService:
@@ -101,10 +107,10 @@ class DrawerService:
             if not peek.port:  # stop an earlier peek; one with a port would replace it
                 self._close(name)
             refusing_nodes, source = list(map(str, message.get("refusers", ()))), str(message.get("splits", ""))
-            view = self._views[name] = _View(turn, peek, refusing_nodes, source)
+            view = self._views[name] = _View(turn, peek, refusing_nodes, source, str(message.get("rules", "")))
         view.until = self._clock.now() + LEASE_SECONDS
         self._send({"answer": message["id"], "stage": "done", "news": self._updates_for(view)})
-        if self._run is None or not (view.peek.port or view.refusing_nodes or view.source):
+        if self._run is None or not (view.peek.port or view.refusing_nodes or view.source or view.checker):
             del self._views[name]  # no further updates can come
 
     def updates(self) -> dict[str, Any]:
@@ -124,6 +130,8 @@ class DrawerService:
             for node in status.nodes:
                 with suppress(Exception):  # the drawer then says that they are not known
                     self._settings[node.name] = self._insight.ask(SettingsQuestion(node.name)).result(timeout=0)
+        for view in self._views.values():
+            view.next_rules_at = 0.0  # the final counts must not wait
         if last := self.updates():
             self._send(last)
         self._views.clear()
@@ -140,7 +148,20 @@ class DrawerService:
             updates["refusals"] = refusals
         if view.source and (splits := self._splits().get(view.source)):
             updates |= self._changed_splits(view, splits)
+        if view.checker and self._clock.now() >= view.next_rules_at:
+            updates |= self._changed_rules(view)
         return {"turn": view.turn, **updates} if updates else {}
+
+    def _changed_rules(self, view: _View) -> dict[str, Any]:
+        view.next_rules_at = self._clock.now() + _RULES_SECONDS
+        rules = [
+            asdict(rule) | {"recent_share": (node.recent_shares or {}).get(rule.name)}
+            for node in self._status().nodes
+            if node.name == view.checker
+            for rule in node.rules or ()
+        ]
+        before, view.sent_rules = view.sent_rules, rules
+        return {} if rules == before else {"rules": rules}
 
     def _changed_splits(self, view: _View, splits: SplitsStatus) -> dict[str, Any]:
         updates: dict[str, Any] = {}

@@ -465,7 +465,7 @@ groups:
             Items arrive faster than the run takes them, and their server may delete them before they are read.
             `streamweave-lab top` shows the lag of each partition, and names the bottleneck.
 
-      # The next six pass on the run's own findings, so they agree with its console and its log. A new run needs some
+      # The next seven pass on the run's own findings, so they agree with its console and its log. A new run needs some
       # minutes to see a trend again, which keep_firing_for bridges.
       - alert: StreamweaveStateGrows
         expr: streamweave_finding_info{cause="growing state"}
@@ -546,6 +546,19 @@ groups:
           description: >-
             Its input or its settings may have changed; `streamweave-lab diagnose` has both shares. A restart ends this
             alert but not its cause, because the new run has no past to compare with.
+
+      - alert: StreamweaveRuleBroken
+        expr: streamweave_finding_info{cause="broken rule"}
+        for: 2m
+        keep_firing_for: 5m
+        labels:
+          severity: warning
+        annotations:
+          runbook: streamweave-lab runbook StreamweaveRuleBroken
+          summary: "Too many items break a rule of {{ $labels.node_id }} in {{ $labels.graph_id }}"
+          description: >-
+            The items are passed on, so results may be wrong. `streamweave-lab diagnose` names the rule, its share and
+            an item that broke it.
 
       - alert: StreamweaveErrors
         expr: node:streamweave_errors:ratio_rate5m > 0.01
@@ -653,7 +666,7 @@ groups:
           event:streamweave_recent:timestamp{
             level!="info",
             event=~"(data|source|sink|store|record)[.].*|node.(state_lost|stopped|worker_lost)|run.began_anew",
-            event!~".*[.](gap|lines_lost|file_removed|result_split|waiting|retrying|quiet_split|going_back)"
+            event!~".*[.](gap|lines_lost|file_removed|result_split|waiting|retrying|quiet_split|going_back|broken_rule)"
           }
         labels:
           severity: info

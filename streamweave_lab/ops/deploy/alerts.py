@@ -45,6 +45,7 @@ PROCEDURES = {
     "StreamweaveDataTooOld": "results-are-old",
     "StreamweaveNoMatches": "results-are-missing",
     "StreamweaveYieldCollapsed": "results-are-missing",
+    "StreamweaveRuleBroken": "a-rule-is-broken",
     "StreamweaveErrors": "items-are-refused",
     "StreamweaveNodeRestarting": "items-are-lost",
     "StreamweaveItemsLate": "items-are-lost",

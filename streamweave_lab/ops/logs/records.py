@@ -24,6 +24,7 @@ from streamweave_lab.graph.items.redaction import QUOTE_NO_ITEM, without_quotes
 from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.ops.identity import instance_id, resource, service_name
 from streamweave_lab.status.document import EventStatus
+from streamweave_lab.status.signals.rules import BROKEN_RULE
 from streamweave_lab.tracebacks.own_line import frames_in
 
 WITH_ITEMS = "its text may quote an item; to see it, log with items, as STREAMWEAVE_LOG=info,items"
@@ -110,6 +111,9 @@ def message(event: EventStatus, *, items: bool) -> str:
     """Return the event's message. Without `items`, an error in it is cut to its type: its text may quote an item."""
     if event.event == "run.previous" and not items:  # it may repeat the error that ended the run before
         return _message_with_error_type(event)
+    if event.code == BROKEN_RULE and event.error and not items:
+        before, quote, after = event.message.partition(f"{event.error}; ")
+        return before + after if quote else f"{event.node}: a rule is broken"  # masking may have changed the quote
     may_quote = event.event.startswith("node.") and event.event != "node.hanging"  # a hang has no error
     if items or not may_quote or _quotes_no_item(event.traceback):
         return event.message

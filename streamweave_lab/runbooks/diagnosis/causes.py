@@ -81,6 +81,7 @@ class Cause(StrEnum):
     INPUT_GAP = "gap in the input", "items_are_lost"
     STATE_LOST = "state lost", "the_new_version_is_wrong"
     WINDOWS_CUT = "windows cut by a drain", "items_are_lost"
+    BROKEN_RULE = "broken rule", "a_rule_is_broken"
     NO_MATCHES = "no matches", "results_are_missing"
     COLLAPSED_YIELD = "collapsed yield", "results_are_missing"
     UNMATCHED = "unmatched items", "items_are_lost"
@@ -131,7 +132,11 @@ STANDSTILLS = _between(Cause.QUIET_SPLIT, Cause.SAME_TIME)
 """The causes that keep event time from advancing, so that windows and joins fill up."""
 DELAYS = _between(Cause.FUTURE_TIME, Cause.LAG_GROWS)
 """The causes that make results old or rare, although items still move."""
-FOUND_BY_THE_RUN = _between(Cause.GROWING_STATE, Cause.FALLING_BEHIND) | {Cause.NO_MATCHES, Cause.COLLAPSED_YIELD}
+FOUND_BY_THE_RUN = _between(Cause.GROWING_STATE, Cause.FALLING_BEHIND) | {
+    Cause.BROKEN_RULE,
+    Cause.NO_MATCHES,
+    Cause.COLLAPSED_YIELD,
+}
 """The causes in `Status.findings`. The run has seen their trend last, so they count at once."""
 CHANGES = _between(Cause.NEW_CODE, Cause.WENT_BACK)
 """Deliberate changes by a person. Each happens at one instant, so it is neither going on nor over."""

@@ -36,6 +36,7 @@ _EVENTS_BY_CAUSE = {
     Cause.STATE_LOST: ("run.began_anew", "node.state_lost"),
     Cause.WINDOWS_CUT: ("run.windows_closed", "data.result_split"),
     Cause.UNMATCHED: ("data.keys_never_match",),
+    Cause.BROKEN_RULE: ("data.broken_rule",),
     Cause.NODE_STOPPED: ("node.stopped",),
     Cause.DAMAGED_CHECKPOINT: ("checkpoint.damaged",),
     Cause.WORKER_LOST: ("worker.lost", "node.worker_lost"),

@@ -164,6 +164,11 @@ async def results_are_missing() -> FireDrill:
     return await _spoil_the_input("with_prices", "StreamweaveNoMatches", switch="capitals")
 
 
+async def a_rule_is_broken() -> FireDrill:
+    """The service expects known articles. The tills send the articles' names in capitals."""
+    return await _spoil_the_input("with_rules", "StreamweaveRuleBroken", switch="capitals")
+
+
 async def _spoil_the_input(graph: str, alert: str, switch: str) -> FireDrill:
     """Run a graph of `troubled_shops` with the file `switch` until `alert` fires. The repair removes that file."""
     drill = FireDrill()

@@ -48,6 +48,7 @@ from streamweave_lab.status.shards.splits import combined_splits
 from streamweave_lab.status.signals.durations import continued_durations
 from streamweave_lab.status.signals.figures import CHECKPOINTS_SHOWN, CheckpointRecord, fullest
 from streamweave_lab.status.signals.gauges import GAUGES, HISTOGRAMS, TALLIES, without_buckets
+from streamweave_lab.status.signals.rule_counts import continued_rule
 
 SEND, RECEIVE = ".send", ".receive"
 """The endings of the names of the two helper nodes of an edge between shards."""
@@ -185,7 +186,7 @@ def nodes_of_shard(status: Status, names: Container[str]) -> tuple[NodeStatus, .
 def _without_details(node: NodeStatus) -> NodeStatus:
     """Leave out tracebacks, examples, buckets and splits, which are long, and what depends on the whole graph."""
     splits = node.splits and node.splits.model_copy(update={"listed": (), "lags": ()})
-    shorter = {"refusals": (), "splits": splits, "delivery": None, "lateness": None}
+    shorter = {"refusals": (), "splits": splits, "delivery": None, "lateness": None, "rules": None}
     return node.model_copy(update=shorter | without_buckets(node))
 
 
@@ -372,6 +373,7 @@ def continued(earlier: Status, status: Status) -> Status:
         for field in ("items_in", "items_out"):
             highest[field] = {port: max(n, getattr(before, field)[port]) for port, n in getattr(now, field).items()}
         highest["dropped_by"] = (before if before.dropped > now.dropped else now).dropped_by
+        highest["rules"] = now.rules and tuple(map(continued_rule, before.rules or now.rules, now.rules))
         if before.refusals:
             now = now.model_copy(update={"refusals": continued_refusals(before.refusals, now.refusals, exact=is_over)})
         if not is_over:

@@ -90,7 +90,8 @@ class Finding:
     """Trouble that comes slowly. It does not make a run "not ready"."""
 
     cause: str
-    """One of "growing state", "near limit", "falling behind", "old data", "no matches" and "collapsed yield"."""
+    """One of "growing state", "near limit", "falling behind", "old data", "no matches", "collapsed yield" and
+    "broken rule"."""
     node: str | None
     """None if it concerns the memory or the disk, and no node is to blame."""
     sentence: str
@@ -101,3 +102,5 @@ class Finding:
     """The name of the limit that comes near."""
     seconds_left: float | None = None
     """About when that is reached."""
+    quotes: str | None = None
+    """The part of `sentence` that quotes an item, so that a log can leave it out."""

@@ -10,6 +10,7 @@ from operator import itemgetter
 from typing import Any, Literal, NamedTuple
 
 from streamweave_lab.status.signals.durations import Durations, added_durations
+from streamweave_lab.status.signals.rule_counts import added_rules
 
 Fold = Literal["sum", "min", "max"]
 
@@ -61,6 +62,8 @@ SIGNALS = (
     ),
     NodeGauge("passed", sum, "passed_items", "Judged items that it passed on or matched.", "{item}", "sum", "counter"),
     NodeGauge("recent_yield", min),
+    NodeGauge("rules", added_rules),
+    NodeGauge("recent_shares", _FIRST),
 )  # fmt: skip
 """Those that watchers measure, or that follow from trends; in the order of their fields."""
 GAUGES = (

@@ -1,6 +1,6 @@
 """The judge of trends: it gets the Status of a whole run every few seconds, and finds trouble that comes slowly.
 
-It reads no clock and adds no event. Its rules are in `filling.py`, `ages.py` and `yields.py`.
+It reads no clock and adds no event. Its rules are in `filling.py`, `ages.py`, `rules.py` and `yields.py`.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from math import inf
 from types import MappingProxyType
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.status.document import Status
@@ -19,6 +19,7 @@ from streamweave_lab.status.signals.course import Course
 from streamweave_lab.status.signals.figures import Finding, Limit
 from streamweave_lab.status.signals.filling import judge_filling
 from streamweave_lab.status.signals.look import Look, Subject
+from streamweave_lab.status.signals.rules import Rules
 from streamweave_lab.status.signals.yields import Yields
 
 _LINGER_SECONDS = 10.0
@@ -31,7 +32,7 @@ _URGENT_SECONDS = 3600.0
 class Judgement(NamedTuple):
     """What the judge adds to a Status. It never changes, so any thread may read it."""
 
-    figures: Mapping[str, Mapping[str, float]] = MappingProxyType({})
+    figures: Mapping[str, Mapping[str, Any]] = MappingProxyType({})
     seconds_left: Mapping[Subject, float] = MappingProxyType({})
     findings: tuple[Finding, ...] = ()
 
@@ -55,6 +56,7 @@ class Judge:
         self._graph = graph
         self._courses: defaultdict[Subject, Course] = defaultdict(Course)
         self._yields = Yields()
+        self._rules = Rules()
         self._uptime = 0.0
         self._running_seconds = 0.0
         self._found: dict[tuple[str | None, ...], tuple[Finding, float]] = {}
@@ -69,6 +71,7 @@ class Judge:
         standing = {(each.cause, each.node) for each in self.judgement.findings}
         look = Look(self._graph, status, self._running_seconds, self._courses, standing)
         judge_filling(look)
+        self._rules.judge(look)
         self._yields.judge(look)
         judge_ages(look)
         began = [each for each in look.findings if _identity(each) not in self._found]

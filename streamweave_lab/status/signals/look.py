@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass, field
 from math import inf
+from typing import Any
 
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.status.document import NodeStatus, Status
@@ -26,7 +27,7 @@ class Look:
     courses: defaultdict[Subject, Course]
     standing: set[Subject]
     """The findings so far. A rule asks less of these, so that they do not come and go."""
-    figures: defaultdict[str, dict[str, float]] = field(default_factory=lambda: defaultdict(dict))
+    figures: defaultdict[str, dict[str, Any]] = field(default_factory=lambda: defaultdict(dict))
     """By node, and by the field of `NodeStatus`."""
     seconds_left: dict[Subject, float] = field(default_factory=dict)
     findings: list[Finding] = field(default_factory=list)

@@ -91,6 +91,7 @@ STEPS = [
     lambda: sw.Retry("n", str),
     lambda: sw.Rolling("n", {"mean": sw.mean("v"), "before": sw.previous("v")}, key="k", over="5s"),
     lambda: sw.Route("n", big=sw.col("v") > 2),
+    lambda: sw.Expect("n", big=sw.col("v") > 2, at_least=0),
     lambda: sw.Sample("n", 0.5, seed=1),
     lambda: sw.Select("n", "k", value="v"),
     lambda: sw.SetTime("n", time="t"),

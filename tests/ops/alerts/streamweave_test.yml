@@ -724,6 +724,22 @@ tests:
       - expr: count by (alertname, node_id) (ALERTS{alertstate="firing"})
         eval_time: 37m
 
+  - name: the finding "broken rule" fires after 2 minutes, outlasts a restart, and ends
+    interval: 1m
+    input_series:
+      - {series: 'streamweave_finding_info{job="weave", instance="a:1", graph_id="flights", node_id="seen", cause="broken rule"}', values: '1x20 stale'}
+    promql_expr_test:
+      - expr: count by (alertname, node_id) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+      - expr: count by (alertname, node_id) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="StreamweaveRuleBroken", node_id="seen"}', value: 1}]
+      - expr: count by (alertname, node_id) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="StreamweaveRuleBroken", node_id="seen"}', value: 1}]
+      - expr: count by (alertname, node_id) (ALERTS{alertstate="firing"})
+        eval_time: 27m
+
   - name: a run that falls behind because it is not ready has only that alert
     interval: 1m
     input_series:

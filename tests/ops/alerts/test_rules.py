@@ -24,7 +24,7 @@ def promtool(*arguments: str) -> str:
 
 @pytest.mark.systems
 def test_prometheus_takes_the_rules_that_the_package_brings() -> None:
-    assert "45 rules found" in promtool("check", "rules", str(RULES))
+    assert "46 rules found" in promtool("check", "rules", str(RULES))
 
 
 @pytest.mark.systems

@@ -9,6 +9,7 @@ from typing import Any
 from streamweave_lab import Status
 from streamweave_lab.status.signals.durations import BOUNDS, Durations, durations_of
 from streamweave_lab.status.signals.figures import CheckpointRecord, Finding, Limit, ProcessStatus
+from streamweave_lab.status.signals.rule_counts import RuleStatus
 
 
 def histogram(*seconds: float) -> Durations:
@@ -30,7 +31,7 @@ def with_signals(status: Status) -> Status:
     nodes = list(status.nodes)
     state = {"state_keys": 40_000, "state_unit": "key", "state_bytes": 480_000_000, "state_growth": 130e6}
     work = {"call_duration": TAILED, "judged": 200, "passed": 50, "recent_yield": 0.25}
-    nodes[1] = nodes[1].model_copy(update=state | work)
+    nodes[1] = nodes[1].model_copy(update=state | work | {"rules": (RuleStatus("positive", 0.99, 200, 1),)})
     nodes[-1] = nodes[-1].model_copy(update={"role": "sink", "latency": TAILED, "data_age": 10_800.0, "max_age": 120.0})
     leaking, old = nodes[1].name, nodes[-1].name
     fields: dict[str, Any] = {

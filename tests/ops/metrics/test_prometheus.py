@@ -95,6 +95,8 @@ LABELS = {
     "streamweave_judged_items_total": {"graph_id", "node_id"},
     "streamweave_passed_items_total": {"graph_id", "node_id"},
     "streamweave_limit_used_ratio": {"graph_id", "node_id", "limit"},
+    "streamweave_rule_checked_items_total": {"graph_id", "node_id", "rule"},
+    "streamweave_rule_broken_items_total": {"graph_id", "node_id", "rule"},
     "streamweave_limit_left_seconds": {"graph_id", "node_id", "limit"},
     "streamweave_finding_info": {"graph_id", "node_id", "cause", "limit"},
     "streamweave_checkpoint_duration_seconds": {"graph_id"},

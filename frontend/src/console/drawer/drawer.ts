@@ -27,6 +27,7 @@ import { latencyTab } from "./latency.js";
 import { Place } from "./place.js";
 import { profileTab } from "./profile.js";
 import { refusedBy, refusedTab } from "./refused.js";
+import { rulesTab } from "./rules.js";
 import { nodeSettings } from "./settings.js";
 import { splitsTab } from "./splits.js";
 import { stateTab } from "./state.js";
@@ -155,6 +156,7 @@ function sheetOf(
       { name: "Items", make: () => itemsTab(store, subject, want, redraw, takeSearch) },
       { name: "Data", make: () => dataTab(link, subject, reader) },
       { name: "Refused", make: () => refusedTab(store, subject, want, write) },
+      { name: "Rules", make: () => rulesTab(node.name, want), applies: () => Boolean(node.has_rules) },
       {
         name: "Late",
         make: () => lateTab(link, node.name, selection),
@@ -186,6 +188,7 @@ function sheetOf(
   else if (first) open(first);
   else if (hasRefused) open("Refused");
   else if (isLate) open("Late");
+  else if (subject.kind === "node" && node.has_rules) open("Rules");
   else if (hasSplits()) open("Splits");
   const title = subject.name.replace(" -> ", " → ");
   const facts = h("p", { class: "sw-drawer-note", "data-note": "facts" });

@@ -2,6 +2,7 @@
 
 import type { Link } from "../link.js";
 import type { Item } from "./items/columns.js";
+import type { Rule } from "./rules.js";
 
 const RENEW = 5000;
 
@@ -11,6 +12,8 @@ export interface Wish {
   refusers?: string[];
   /** The source whose splits are shown. */
   splits?: string;
+  /** The node whose rules are shown. */
+  rules?: string;
 }
 
 export interface Refusal {
@@ -52,6 +55,7 @@ export interface DrawerNews {
   splits?: Splits;
   /** Of all splits, if they are more than those listed. */
   lags?: Lag[];
+  rules?: Rule[];
 }
 
 export type NewsListener = (news: DrawerNews) => void;

@@ -16,6 +16,7 @@ function evidenceOf({ cause, limit, node }: Finding): { label: string; tab: stri
   if (cause === "old data" || cause === "falling behind") return { label: "Show the progress", tab: "Progress" };
   if (limit === "files") return { label: "Show its files", tab: "Splits", node };
   if (limit || cause === "growing state") return { label: "Show its state", tab: "State", node };
+  if (cause === "broken rule") return { label: "Show its rules", tab: "Rules", node };
   return { label: "Show its input", tab: "Items", node };
 }
 

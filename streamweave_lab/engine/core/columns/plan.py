@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from functools import partial
 from importlib import import_module
-from typing import Any, Literal
+from typing import Any, Literal, cast
 
 from streamweave_lab.engine.core.channel import Channel, Entry
 from streamweave_lab.graph.batch import Batch
@@ -106,9 +106,12 @@ class ColumnPlan:
             return
         named_time = named_time_of(source.time)
         fields = self._fields_read(source, takers)
+        used = {name: each - cast(TakesColumns, self._nodes[name])._fields_tested() for name, each in takers.items()}
+        tested = fields - self._fields_read(source, used)
         if named_time is not None:
             fields = fields.union(named_time.expression.fields)  # those that `time=` names
-        wanted = Wanted(fields, becomes_rows=bool(refusals), stored=self._fields_stored(source, takers))
+            tested = tested.difference(named_time.expression.fields)
+        wanted = Wanted(fields, becomes_rows=bool(refusals), stored=self._fields_stored(source, takers), tested=tested)
         if why := _why_rows(source, wanted) or _missing_library():
             place = f"before {next(iter(takers))}" if source.gives_marks else "at the source"
             if is_table or not all(isinstance(self._nodes[name], Sink) for name in takers):

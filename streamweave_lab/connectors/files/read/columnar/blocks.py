@@ -108,7 +108,8 @@ class ColumnarBlocks(ColumnarRows):
     def _is_cheap_on_loop(self, columns: list[Column]) -> bool:
         """Return whether rows cost the event loop little: no files are merged, and all used columns are cheap."""
         wanted = self._source._columns_wanted  # what the following nodes read
-        used_arrays = (each.arrays[0] for each in columns if wanted is None or each.name in wanted.fields)
+        used = None if wanted is None else wanted.fields - wanted.tested
+        used_arrays = (each.arrays[0] for each in columns if used is None or each.name in used)
         return not self._is_merged and all(map(_is_cheap, used_arrays))
 
     def _why_unreadable(self, columns: list[Column], start: int, end: int) -> str | None:
