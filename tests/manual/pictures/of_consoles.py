@@ -4,6 +4,7 @@ import json
 import secrets
 
 from tests.browser.cells import live, open_tab
+from tests.browser.console.test_data import CELL
 from tests.browser.test_single_widgets import wall_display
 from tests.manual.pictures.saving import open_notebook, run, save
 
@@ -136,6 +137,22 @@ def plant(lab):
     book.shut_down()
 
 
+def changed_data(lab):
+    """The tab Data, after a feed has gone wrong."""
+    book = open_notebook(lab, [CELL.replace("<b>Bonn</b>", "Bonn"), "is_wrong = True"])
+    run(book, 0)
+    live(book).locator(".sw-node[data-name='parse']").click()
+    drawer = book.page.locator(".sw-drawer")
+    drawer.get_by_role("tab", name="Data").click()
+    drawer.locator("[data-field=price]").wait_for()
+    drawer.get_by_role("button", name="Compare").click()
+    run(book, 1)
+    drawer.scroll_into_view_if_needed()
+    drawer.get_by_text("lost field").wait_for(timeout=60_000)
+    save("data", drawer)
+    book.shut_down()
+
+
 def on_workers(lab):
     book, console = _started(lab, ON_WORKERS)
     book.page.wait_for_timeout(10_000)  # until all shards have a rate
@@ -157,5 +174,6 @@ SCENES = {
     ("console", "tab-nodes", "tab-charts", "drawer", "side-panel"): shop,
     tuple(f"tab-{tab.lower()}" for tab in PLANT_TABS): plant,
     ("tab-shards",): on_workers,
+    ("data",): changed_data,
     ("wall",): wall,
 }
