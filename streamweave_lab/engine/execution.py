@@ -541,7 +541,7 @@ class Execution:
         if self.graph.cluster_run is None:  # else the coordinator warns once, for all shards
             self.events.warn_of_leftovers(self.losses, is_orderly=self._has_finished)
             for runner in core.runners:
-                if self.failure is None and (rules := runner.watcher(RuleWatch)):
+                if self.failure is None and runner.facts.rules and (rules := runner.watcher(RuleWatch)):
                     self.trends.warn_at_the_end(runner.node.name, rules.rules())
             if self._has_finished and not self.is_suspending and self.resume_from is None:  # it has seen all items
                 counts = {each.node.name: tally.counts() for each in core.runners if (tally := each.watcher(Tally))}

@@ -158,6 +158,7 @@ NODES: list[sw.Node] = [
     sw.Map("map", lambda row: 1 / (value(row) % 9)),
     sw.MapAsync("awaited", awaited, concurrency=3),
     sw.Filter("filter", lambda row: value(row) % 2),
+    sw.Expect("expect", odd=lambda row: value(row) % 2, at_least=0),
     sw.FlatMap("flat", list),
     sw.Route("route", odd=lambda row: value(row) % 2),
     sw.Iterate("iterate", lambda row: (*row, 0), until=lambda row: len(row) > 4, limit=5),

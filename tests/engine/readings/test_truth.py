@@ -198,6 +198,8 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "judged": None,
         "passed": None,
         "recent_yield": None,
+        "rules": None,
+        "recent_shares": None,
         "partly_late": None,
         "unmatched": None,
         "advice": None,

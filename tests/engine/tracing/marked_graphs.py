@@ -229,6 +229,7 @@ REPEATABLE: list[Draw] = [
     rolling,
     lambda name, dice: sw.Map(name, picky),
     lambda name, dice: sw.Filter(name, dice.choice([sw.col("v") > 2, lambda row: picky(row)["v"] % 4])),
+    lambda name, dice: sw.Expect(name, large=sw.col("v") > 2, at_least=0),
     lambda name, dice: sw.FlatMap(name, lambda row: [picky(row)] * (row["v"] % 3)),
     lambda name, dice: sw.Route(name, small=sw.col("v") < 4, odd=lambda row: picky(row)["v"] % 2),
     lambda name, dice: sw.Iterate(name, lambda row: picky(row) | {"v": row["v"] // 2}, limit=3),
