@@ -14,24 +14,24 @@ class Budget:
     def __init__(self, clock: Clock, share: float) -> None:
         self._share = share
         self._clock = clock
-        self._seconds_left = _BURST_SECONDS
+        self.seconds_left = _BURST_SECONDS
         self._began_at = clock.now()
 
     def begin(self) -> bool:
         """Add the time earned since the last call, and return whether any is left for work that begins now."""
         now = self._clock.now()
         earned = (now - self._began_at) * self._share
-        self._seconds_left = min(_BURST_SECONDS, self._seconds_left + earned)
+        self.seconds_left = min(_BURST_SECONDS, self.seconds_left + earned)
         self._began_at = now
-        return self._seconds_left > 0
+        return self.seconds_left > 0
 
     def end(self) -> float:
         """Pay for the seconds since `begin`, and return them."""
         seconds = self._clock.now() - self._began_at
-        self._seconds_left -= seconds
+        self.seconds_left -= seconds
         return seconds
 
     def seconds_until(self, wanted: float) -> float:
         """Return how long it takes until `wanted` seconds are left; 0 or less if they are."""
         self.begin()
-        return (wanted - self._seconds_left) / self._share
+        return (wanted - self.seconds_left) / self._share

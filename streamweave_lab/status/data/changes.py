@@ -49,6 +49,10 @@ class _Sizes:
     before: float
     after: float
 
+    def discounted(self, independence: float) -> _Sizes:
+        """Return the sizes for items that come in streaks. They stay large enough to show a change in all items."""
+        return _Sizes(*(max(min(each, FEWEST_ITEMS), each * independence) for each in (self.before, self.after)))
+
     def has_grown(self, before: float, after: float, least: float) -> bool:
         """Return whether a share has grown by an h of `least`. Any growth from nothing matters."""
         distance = _angle(after, self.after) - _angle(before, self.before)
@@ -71,16 +75,19 @@ def changes_between(before: Description, after: Description) -> list[FieldChange
             f"a comparison needs {FEWEST_ITEMS} items on each side, and has {before.seen:,} and {after.seen:,}; "
             f"look at {after.port} for longer"
         )
-    sizes = _Sizes(before.effective_size, after.effective_size)
     old = {field.name: field for field in before.fields}
     new = {field.name: field for field in after.fields}
     changes = []
+    sizes = _Sizes(before.effective_size, after.effective_size)
     for name in new | old:
         if name in old and name in new:
             changes += [FieldChange(name, *each) for each in _changes_in(old[name], new[name], sizes)]
-        elif name in new and sizes.has_grown(0, 1 - new[name].missing, _SMALL):
+            continue
+        field = old.get(name) or new[name]
+        in_streaks = sizes.discounted(field.type_independence)
+        if name in new and in_streaks.has_grown(0, 1 - field.missing, _SMALL):
             changes.append(FieldChange(name, "new", "new field"))
-        elif name in old and sizes.has_shrunk(1 - old[name].missing, 0, _SMALL):
+        if name in old and in_streaks.has_shrunk(1 - field.missing, 0, _SMALL):
             changes.append(FieldChange(name, "lost", "lost field"))
     return changes
 
@@ -91,7 +98,8 @@ def is_time(field: FieldDescription) -> bool:
 
 
 def _changes_in(old: FieldDescription, new: FieldDescription, sizes: _Sizes) -> Iterator[tuple[Kind, str]]:
-    if sizes.has_grown(old.missing, new.missing, _SMALL):
+    # The earlier side says what is normal. The later may have streaks only because the change came in its middle.
+    if sizes.discounted(old.type_independence).has_grown(old.missing, new.missing, _SMALL):
         yield "missing", f"missing in {share_text(new.missing)}, was {share_text(old.missing)}"
     if 1 in (old.missing, new.missing):
         if sizes.has_grown(0, 1 - new.missing, _SMALL):
@@ -100,12 +108,13 @@ def _changes_in(old: FieldDescription, new: FieldDescription, sizes: _Sizes) -> 
     # From here on, shares are of the values that are present. Else each would fall when more are missing.
     sizes = _Sizes(sizes.before * (1 - old.missing), sizes.after * (1 - new.missing))
     type_shares = ((_share_in(old, old.types, name), _share_in(new, new.types, name)) for name in new.types)
-    is_retyped = any(sizes.has_grown(*shares, _SMALL) for shares in type_shares)
+    is_retyped = any(sizes.discounted(old.type_independence).has_grown(*shares, _SMALL) for shares in type_shares)
     if is_retyped:
         yield "retyped", f"is {new.type}, was {old.type}"
+    sizes = sizes.discounted(old.value_independence)
     if old.percentiles and new.percentiles:
         if _has_shifted(old, new, sizes):
-            yield "shifted", f"has shifted to {_spread_text(new)}, was {_spread_text(old)}"
+            yield "shifted", f"has shifted: now {_spread_text(new)}, was {_spread_text(old)}"
             return
         if _is_in_place(old, new):
             return
@@ -166,4 +175,4 @@ def _frequency(field: FieldDescription, value: str) -> str:
 
 
 def _spread_text(field: FieldDescription) -> str:
-    return f"a median of {figure(field.percentiles[50])} ({field.range})"
+    return f"{field.range} (median {figure(field.percentiles[50])})"

@@ -18,6 +18,9 @@ if TYPE_CHECKING:
 
     from streamweave_lab.status.data.changes import FieldChange
 
+NUMERIC_TEXT = "numeric str"
+"""The type of a text such as "9.5"."""
+
 _PRINTED_FIELDS = 60
 _PRINTED_CHARACTERS = 30
 _BARS = " ▁▂▃▄▅▆▇█"
@@ -32,7 +35,8 @@ class FieldDescription:
     path: tuple[str | int, ...] | None
     """The names and tuple indexes that lead from an item to the field; None if these cannot be given."""
     types: dict[str, float]
-    """The share of each type, the commonest first. Infinite numbers have the type "infinity", and are in no figure."""
+    """The share of each type, the commonest first. A text such as "9.5" is a "numeric str", and counts as a number in
+    the figures. An infinite number has the type "infinity", and is in no figure."""
     missing: float
     """The share of items that lack the field, or have None, NaN or NaT there."""
     distinct: int
@@ -50,6 +54,10 @@ class FieldDescription:
     """Of more than ten different numbers: the lower end and the share of each bar."""
     trend: int = 0
     """1 if later items had greater values, as with counters and clocks; -1 if they had smaller ones; else 0."""
+    value_independence: float = 1.0
+    """Below 1 if similar values came in streaks. `compare` then asks for a larger difference."""
+    type_independence: float = 1.0
+    """The same for streaks of one type, or of missing values."""
 
     @property
     def type(self) -> str:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from streamweave_lab.masking.hiding import MASK
 from streamweave_lab.status.data.changes import FEWEST_ITEMS, is_time
-from streamweave_lab.status.data.description import Description, FieldDescription
+from streamweave_lab.status.data.description import NUMERIC_TEXT, Description, FieldDescription
 
 _MOST_RULES = 50
 _ITEMS_FOR_EACH_CHOICE = 10
@@ -61,10 +61,11 @@ def _rule_for(field: FieldDescription, description: Description) -> _Rule | None
         choices = ", ".join(sorted(field.commonest))
         has_all_choices = len(field.commonest) == field.distinct <= values / _ITEMS_FOR_EACH_CHOICE
         are_whole = MASK not in choices and "…" not in choices
-        if field.type == "str" and has_all_choices and are_whole:
+        if field.types.keys() <= {"str", NUMERIC_TEXT} and has_all_choices and are_whole:
             return _Rule("{}_is_known", f"{{}}.is_in([{choices}])", f"{{}} in [{choices}]")
-    may_be_missing = field.missing or field.min == ""  # an empty cell of a CSV file is missing to a rule
-    return None if may_be_missing else _Rule("has_{}", "{}.is_not_null()", "{} is not None")
+    # An empty cell of a CSV file is missing to a rule.
+    may_be_empty = field.min == "" or (bool(field.percentiles) and "str" in field.types)
+    return None if field.missing or may_be_empty else _Rule("has_{}", "{}.is_not_null()", "{} is not None")
 
 
 def _code_of(rule: _Rule, field: FieldDescription) -> str | None:

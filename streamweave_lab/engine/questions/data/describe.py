@@ -119,13 +119,13 @@ class ExamplesQuestion(_PortQuestion[Peeked]):
 
     async def answer(self, run: Execution) -> Peeked:
         """Return the newest of these items, with that field first. `passed` is how many the sample has."""
-        from streamweave_lab.engine.questions.data.flat_rows import text_of, type_of  # few runs need it
+        from streamweave_lab.engine.questions.data.flat_rows import NUMBERS, text_of, type_of  # few runs need it
 
         def fits(value: Any) -> bool:
             if self.low is None:
                 return text_of(value) == self.value or type_of(value) == self.type
             high = inf if self.high is None else self.high
-            return isinstance(value, int | float) and self.low <= float(value) < high
+            return type(value) in NUMBERS and self.low <= float(value) < high
 
         def item_of(row: dict[str, Any]) -> PeekedItem:
             fields = ({self.field: row[self.field]} if self.field in row else {}) | row

@@ -15,7 +15,7 @@ from streamweave_lab.graph.items.redaction import show_item
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
 
-_ROWS_AT_ONCE = 500
+_ROWS_AT_ONCE = 1000
 
 
 class FieldLook(Look):
@@ -32,7 +32,7 @@ class FieldLook(Look):
         tally, self._tally = self._tally, Tally(self._tally.is_redacted)
         tally.passed = seen.passed
         tally.seconds = seen.seconds
-        tally.paths = self._flattener.paths.copy()
+        tally.paths = self._flattener.paths()
         tally.has_more_fields = self._flattener.has_more_fields
         for rows in seen.rows:
             yield from tally.add(rows)

@@ -6,8 +6,9 @@ graph's `redact` and the masking of secrets are applied here, so later steps see
 
 from __future__ import annotations
 
+import re
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -23,11 +24,13 @@ from msgspec import Struct
 from streamweave_lab.engine.events.item_cells import LONGEST_CELL
 from streamweave_lab.engine.events.item_texts import LONGEST_SECRET, ItemTexts
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.items.item_fields import fields_of
 from streamweave_lab.graph.items.redaction import redact_row, show_item
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.masking.hiding import MASK
 from streamweave_lab.showing import cut_to, how_many, instant, printable_line, show_briefly, show_text
+from streamweave_lab.status.data.description import NUMERIC_TEXT
 from streamweave_lab.tables.cells import EventTime, amount, is_number, is_split, values_of
 
 MOST_FIELDS = 1000
@@ -37,6 +40,8 @@ DEEPEST = 6
 _READ_CHARACTERS = LONGEST_CELL + LONGEST_SECRET
 _HASHED_CHARACTERS = 100_000
 """Long texts are told apart by their length, and by this many characters at each end."""
+_NUMERAL = re.compile(r"-?(0|[1-9][0-9]{0,14})(\.[0-9]+)?([eE][+-][0-9]{1,2})?")
+"""Digits with a leading zero, or more than a float holds, are a code."""
 _SHORT_NUMBER = 10**11
 """A smaller number in the environment does not count as a secret."""
 
@@ -57,12 +62,20 @@ class FromDecimal(float):
     """The nearest float to a Decimal."""
 
 
+class Numeral(str):
+    """A number that is written as text, as in a CSV file. It gets the figures of a number."""
+
+    __slots__ = ()
+
+
+NUMBERS = {int: "int", float: "float", FromDecimal: "Decimal", Numeral: NUMERIC_TEXT}
+"""The classes of the values that have figures, with the names of the types that they stand for."""
+
+
 def type_of(value: Any) -> str:
     """Return the name of the type that a value of a flat row stands for."""
     kind = type(value)
-    if kind is FromDecimal:
-        return "Decimal"
-    return str(value.type) if kind is Other else kind.__name__
+    return str(value.type) if kind is Other else NUMBERS.get(kind, kind.__name__)
 
 
 def text_of(value: Any) -> str:
@@ -79,6 +92,11 @@ class _Field:
     depth: int = 0
     inner: dict[Any, _Field] = field(default_factory=dict)
 
+    def descendants(self) -> Iterator[_Field]:
+        for inner in self.inner.values():
+            yield inner
+            yield from inner.descendants()
+
 
 class Flattener:
     """Makes the flat rows of one port's items, and remembers their fields."""
@@ -89,7 +107,6 @@ class Flattener:
         self._root = _Field("", ())
         self._known_fields = 0
         self._masked_short = lru_cache(maxsize=8192)(self._masked)
-        self.paths: dict[str, Path | None] = {}
         self.has_more_fields = False
         """Whether some field was left out."""
 
@@ -100,6 +117,12 @@ class Flattener:
         except user_failure():  # such as a proxy whose `__class__` raises
             return {"value": Other(type(item).__name__, 0, "<cannot be read>")}
 
+    def paths(self) -> dict[str, Path | None]:
+        """Return the way to each field so far. Nested fields come directly after their record."""
+        paths = {each.name: each.path for each in self._root.descendants()}
+        paths.setdefault("value", ())
+        return paths
+
     def _row(self, item: Any) -> FlatRow:
         texts = self._texts
         if texts.redact is not show_item:
@@ -107,7 +130,6 @@ class Flattener:
             if not (texts.may_split(item) or is_number(item)):
                 item = show_text(item, _READ_CHARACTERS)
         if not is_record(item):
-            self.paths.setdefault("value", ())
             return {"value": self._plain("value", item)}
         row: FlatRow = {}
         unmasked_below = 0 if texts.secrets.any else _SHORT_NUMBER
@@ -122,7 +144,7 @@ class Flattener:
                     row[name] = value
                 elif kind is str or not is_record(value):
                     row[name] = self._plain(name, value)
-                else:
+                elif not (type(record) is Failure and key == "item" and is_split(value)):  # it has these fields itself
                     row[name] = Other(kind.__name__, 0, "")
                     records.append((inner, value))
         return row
@@ -132,12 +154,11 @@ class Flattener:
         if self._known_fields >= room or outer.depth == DEEPEST:
             self.has_more_fields = True
             return None
-        word = printable_line(cut_to(self._masked("", show_text(key, _READ_CHARACTERS)), LONGEST_CELL))
+        word = printable_line(cut_to(self._texts.secrets.hide(show_text(key, _READ_CHARACTERS)), LONGEST_CELL))
         is_named = word == key and (isinstance(record, Mapping) or _is_attribute(record, key))
         is_reachable = is_named or type(record) is tuple
         path = (*outer.path, key) if outer.path is not None and is_reachable else None
         added = outer.inner[key] = _Field(f"{outer.name}.{word}" if outer.depth else word, path, outer.depth + 1)
-        self.paths[added.name] = path
         self._known_fields += 1
         return added
 
@@ -157,7 +178,7 @@ class Flattener:
         if isinstance(value, list | set | frozenset | deque) or getattr(value, "ndim", None):
             return Other(kind, len(value), how_many(len(value), "element"))
         text = self._texts.error(value) if isinstance(value, BaseException) else show_briefly(value, _READ_CHARACTERS)
-        return Other(kind, 0, self._plain(name, text))
+        return Other(kind, 0, str(self._plain(name, text)))
 
     def _number(self, name: str, value: Any) -> Any:
         number = amount(value)
@@ -174,7 +195,7 @@ class Flattener:
         # Only its name tells that the value of a field such as "Authorization" is a secret.
         masked = self._texts.secrets.hide(f"{name}: {text[:_READ_CHARACTERS]}").removeprefix(f"{name}: ")
         if len(masked) <= LONGEST_CELL:
-            return masked
+            return Numeral(masked) if _NUMERAL.fullmatch(masked) else masked
         ends = text[:_HASHED_CHARACTERS] + text[-_HASHED_CHARACTERS:]
         return f"{masked[:LONGEST_CELL]}…{crc32(ends.encode(errors='replace'), len(text))}"
 

@@ -30,8 +30,9 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.port import Out
 
 TIME_SHARE = 0.02
-_BATCH_SECONDS = 0.001
-"""A look takes no further items of a batch after this time."""
+_BATCH_SECONDS = 0.0003
+_BATCH_SHARE = 0.1
+"""A batch may take these seconds, and this share of the time that is saved up. Many small parts make a fair sample."""
 _FIRST_ITEMS = 8
 _UNWEIGHED_ROWS = 500
 RECENT_SECONDS = 5.0
@@ -158,7 +159,7 @@ class Look:
             indexes = [(start + step * number) % size for number in numbers]
             rows.update(zip(indexes, map(port.row_of, items_at(items, indexes)), strict=True))
             # The first rows do not count, because whole columns may have been converted for them.
-            deadline = deadline or self.core.clock.now() + _BATCH_SECONDS
+            deadline = deadline or self.core.clock.now() + _BATCH_SECONDS + _BATCH_SHARE * self._budget.seconds_left
         return [rows[index] for index in sorted(rows)]
 
     def _listen(self) -> None:

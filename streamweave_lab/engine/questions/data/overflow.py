@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from streamweave_lab.engine.questions.data.flat_rows import NUMBERS
 from streamweave_lab.extras import needing
 
 _HLL_BITS = 15
@@ -41,7 +42,7 @@ class Moments(NamedTuple):
 
 def numbers_in(counts: Mapping[Any, float]) -> list[Counted]:
     """Return the numbers among counted values."""
-    return [each for each in counts.items() if isinstance(each[0], (int, float))]
+    return [(float(value), count) for value, count in counts.items() if type(value) in NUMBERS]
 
 
 class Overflow:

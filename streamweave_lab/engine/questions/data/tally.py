@@ -13,18 +13,18 @@ from collections import defaultdict
 from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from heapq import nlargest
-from itertools import accumulate, islice, pairwise
+from itertools import accumulate, pairwise
 from math import isfinite, sqrt
 from typing import Any
 
 from streamweave_lab.engine.events.item_cells import LONGEST_CELL
-from streamweave_lab.engine.questions.data.flat_rows import DEEPEST, MOST_FIELDS, Other, Path, text_of, type_of
+from streamweave_lab.engine.questions.data.flat_rows import DEEPEST, MOST_FIELDS, NUMBERS, Other, Path, text_of, type_of
 from streamweave_lab.engine.questions.data.look import seen_text
+from streamweave_lab.engine.questions.data.order import Order
 from streamweave_lab.engine.questions.data.overflow import Counted, Moments, Overflow, numbers_in
 from streamweave_lab.engine.questions.data.sample import Weighted
-from streamweave_lab.graph.values.kinds import is_numeral
 from streamweave_lab.grouping import grouped, totals
-from streamweave_lab.showing import cut_to, printable_line, show_text, some_of
+from streamweave_lab.showing import cut_to, printable_line, show_text
 from streamweave_lab.status.data.description import Description, FieldDescription
 
 _LISTED = 10
@@ -32,8 +32,6 @@ _BARS = 20
 _MOST_VALUES = 5000
 _MOST_VALUES_IN_ALL = 500_000
 _KEPT_VALUES = 100
-_TREND_PAIRS = 100
-_FEWEST_TREND_PAIRS = 10
 _DIGITS = 9
 """Shares are rounded to these, so that sums of weights give exactly 0 and 1."""
 
@@ -44,8 +42,7 @@ class _FieldTally:
     def __init__(self) -> None:
         self.counts = defaultdict[Any, float](float)
         self.types = defaultdict[str, float](float)
-        self.moves = defaultdict[int, float](float)
-        """How often a much later value was greater (1), equal (0) or smaller (-1)."""
+        self.order = Order()
         self.overflow: Overflow | None = None
 
     def add(self, values: list[Any], weights: list[float]) -> None:
@@ -56,33 +53,23 @@ class _FieldTally:
             self.types[type_of(values[0])] += sum(weights)
         else:
             _add_to(self.types, totals(zip(map(type_of, values), weights, strict=True)))
-        half = len(values) // 2
-        for index in range(0, half, 1 + half // _TREND_PAIRS):
-            early, late = values[index], values[index + half]
-            if type(early) is type(late):
-                self.moves[(late > early) - (late < early)] += 1
 
     def merge(self, other: _FieldTally) -> None:
         _add_to(self.counts, other.counts)
         _add_to(self.types, other.types)
-        _add_to(self.moves, other.moves)
+        self.order.counts += other.order.counts
         if self.overflow and other.overflow:
             self.overflow.merge(other.overflow)
         self.overflow = self.overflow or other.overflow
 
     def spill(self) -> None:
         """Move the rare values into the overflow."""
-        ends = [end(values) for values in self._by_kind().values() for end in (min, max)]
+        ends = [end for pair in self._ends_by_kind().values() for end in pair]
         staying = dict.fromkeys([*_commonest(self.counts, _KEPT_VALUES), *ends])
         kept = {value: self.counts.pop(value) for value in staying}
         self.overflow = self.overflow or Overflow()
         self.overflow.add(self.counts)
         self.counts = defaultdict(float, kept)
-
-    def has_numerals(self) -> bool:
-        """Return whether most of the first different values are numbers written as text, as in a CSV file."""
-        first = [*islice(self.counts, _LISTED)]
-        return 2 * sum(map(is_numeral, first)) > len(first)
 
     def described(self, name: str, path: Path | None, items: float) -> FieldDescription:
         """Return the field's row. `items` is the weight of all rows."""
@@ -98,21 +85,25 @@ class _FieldTally:
             missing=abs(round(1 - present / items, _DIGITS)),
             distinct=distinct if commonest else 0,
             commonest={text: round(count / items, _DIGITS) for text, count in commonest.items()},
-            trend=self._trend(),
+            trend=self.order.trend(),
+            type_independence=self.order.independence("type"),
+            value_independence=self.order.independence("value"),
         )
         if not counts:
             return described
-        by_kind = self._by_kind()
-        values = by_kind.get(next(iter(described.types))) or by_kind["number"]
-        described = replace(described, min=_as_end(min(values)), max=_as_end(max(values)))
-        return self._with_figures(described, items) if values is by_kind.get("number") else described
+        kind = next(iter(described.types))
+        if kind in NUMBERS.values():
+            low, high = map(_as_number, self._ends_by_kind()["number"])
+            return self._with_figures(replace(described, min=low, max=high), items)
+        first, last = map(_as_text, self._ends_by_kind()[kind])
+        return replace(described, min=first, max=last)
 
     def _with_figures(self, described: FieldDescription, items: float) -> FieldDescription:
         counted = numbers_in(self.counts)
         moments = (self.overflow.moments if self.overflow else Moments()).plus(counted)
         has_std = moments.items > 1 and isfinite(moments.squares)
         ranked = _Ranked(counted + self.overflow.points() if self.overflow else counted)
-        bars = ranked.bars(are_whole=described.type == "int") if described.distinct > _LISTED else []
+        bars = ranked.bars() if described.distinct > _LISTED else []
         return replace(
             described,
             mean=moments.mean,
@@ -121,22 +112,22 @@ class _FieldTally:
             histogram=tuple((low, round(count / items, _DIGITS)) for low, count in bars),
         )
 
-    def _by_kind(self) -> Mapping[str, list[Any]]:
-        """Return the values in groups that can be sorted: the numbers, and each other type."""
-        return grouped(("number" if isinstance(each, (int, float)) else type_of(each), each) for each in self.counts)
-
-    def _trend(self) -> int:
-        direction = 1 if self.moves[1] >= self.moves[-1] else -1
-        is_clear = self.moves[direction] >= max(_FEWEST_TREND_PAIRS, 10 * self.moves[-direction], self.moves[0] / 3)
-        return direction if is_clear else 0
+    def _ends_by_kind(self) -> dict[str, tuple[Any, Any]]:
+        """Return the least and the greatest of the numbers, of the texts, and of each other type."""
+        by_kind: dict[str, list[Any]] = grouped((each.type, each) for each in self.counts if type(each) is Other)
+        by_kind["str"] = [each for each in self.counts if isinstance(each, str)]
+        ends = {kind: (min(values), max(values)) for kind, values in by_kind.items() if values}
+        if numbers := [each for each in self.counts if type(each) in NUMBERS]:
+            ends["number"] = min(numbers, key=_as_number), max(numbers, key=_as_number)
+        return ends
 
 
 class _Ranked:
     """Counted numbers in ascending order."""
 
     def __init__(self, counted: list[Counted]) -> None:
-        counted = sorted(counted, key=lambda each: each[0])
-        self._numbers = [float(number) for number, _ in counted]
+        counted = sorted(counted)
+        self._numbers = [number for number, _ in counted]
         self._items_before = [0, *accumulate(count for _, count in counted)]
 
     def percentiles(self) -> tuple[float, ...]:
@@ -144,11 +135,11 @@ class _Ranked:
         inner = (bisect_left(self._items_before, items * percent / 100) - 1 for percent in range(1, 100))
         return tuple(self._numbers[index] for index in (0, *inner, -1))
 
-    def bars(self, *, are_whole: bool) -> list[Counted]:
+    def bars(self) -> list[Counted]:
         """Return the lower end of each bar of a histogram, with its items."""
         low, high = self._numbers[0], self._numbers[-1]
         width = high / _BARS - low / _BARS
-        if are_whole:  # each bar then has equally many possible values
+        if all(map(float.is_integer, self._numbers)):  # each bar then has equally many possible values
             width = width // 1 + 1
         lows = sorted({low + index * width for index in range(_BARS) if low + index * width <= high})
         before = [self._items_before[bisect_left(self._numbers, each)] for each in lows]
@@ -185,6 +176,7 @@ class Tally:
         self._seen += len(rows)
         for name, column in columns.items():
             self._fields[name].add(*column)
+            self._fields[name].order.probe(rows, name)
             yield
 
     def bound(self) -> None:
@@ -216,9 +208,6 @@ class Tally:
             sentences.append("Where values are many, their number and their shares are estimates.")
         if self.has_more_fields:
             sentences.append(f"Some fields are left out, because they are too many or over {DEEPEST} levels deep.")
-        if numerals := [each.name for each in fields if self._fields[each.name].has_numerals()]:
-            remedy = 'types="guess" of a file, or .cast(float), makes numbers of them'
-            sentences.append(f"The numbers in {some_of(numerals, 3)} are texts; {remedy}.")
         if self.is_redacted:
             sentences.append("These are the items as the graph's redact shows them.")
         effective_size = self._weight**2 / (self._squared_weight or 1)  # by Kish's formula
@@ -235,9 +224,11 @@ def _commonest(counts: Mapping[Any, float], most: int) -> list[Any]:
     return nlargest(most, counts, key=counts.__getitem__)
 
 
-def _as_end(value: Any) -> int | float | str | None:
+def _as_number(value: Any) -> float:
+    return value if type(value) is int else float(value)
+
+
+def _as_text(value: Any) -> str | None:
     if type(value) is Other:
         return text_of(value) or None
-    if type(value) is str:
-        return printable_line(show_text(cut_to(value, LONGEST_CELL)))
-    return value if type(value) is int else float(value)
+    return printable_line(show_text(cut_to(str(value), LONGEST_CELL)))

@@ -45,7 +45,7 @@ def test_any_items_and_names_give_code_that_runs(items, wrong):
     assert short_rules(code, sw.Replay("rows", [wrong])) != []
 
 
-def test_the_texts_of_a_csv_file_get_a_hint_and_meet_their_rules(tmp_path):
+def test_the_texts_of_a_csv_file_get_figures_and_meet_their_rules(tmp_path):
     lines = [f"{n},{n % 30 or ''},{['', 'a', 'b'][n % 3]},{n % 2}" for n in range(90)]
     (tmp_path / "a.csv").write_text("\n".join(["id,some,kind,flag", *lines]))
     source = sw.connectors.CSV("rows", tmp_path / "a.csv")
@@ -54,7 +54,12 @@ def test_the_texts_of_a_csv_file_get_a_hint_and_meet_their_rules(tmp_path):
         return await sw.Graph("g", source >> sw.Count("all")).start().describe("rows", 600)
 
     found = run_virtual(look())
-    assert 'The numbers in id, some, flag are texts; types="guess"' in found.summary
+    assert (found["some"].type, found["some"].range, found["some"].mean) == (
+        "numeric str 97 %, str 3.3 %",
+        "1 to 29",
+        pytest.approx(15),
+    )
+    assert found["id"].trend == 1
     assert short_rules(found.as_expect(), source) == []
 
 

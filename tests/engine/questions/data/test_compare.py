@@ -2,6 +2,7 @@
 
 import asyncio
 from itertools import islice
+from random import Random
 
 import pytest
 
@@ -27,6 +28,7 @@ CHANGES = {
     "a few texts among numbers": (in_some(5, temp="n/a"), "temp", "retyped"),
     "times without their zone": (lambda row: row | {"at": row["at"].replace(tzinfo=None)}, "at", "retyped"),
     "more missing values": (in_some(15, user=None), "user", "missing"),
+    "gaps in a clock": (in_some(5, seconds=None), "seconds", "missing"),
     "cents": (lambda row: row | {"price": row["price"] * 100}, "price", "shifted"),
     "a few negative prices": (in_some(5, price=-1.0), "price", "shifted"),
     "a stuck sensor": (in_some(100, temp=20.0), "temp", "shifted"),
@@ -81,3 +83,17 @@ def test_twenty_items_show_a_change_in_all_and_fewer_are_refused():
     assert [each.field for each in described(cents).compare(before)] == ["price"]
     with pytest.raises(ValueError, match="needs 20 items on each side, and has 20 and 19"):
         described(cents[1:]).compare(before)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_values_that_come_in_streaks_are_marked_only_for_a_large_change(seed):
+    dice = Random(seed)
+
+    def streaks(factor):
+        shops = [shop for shop in dice.choices(range(3), k=20) for _ in range(97)]
+        rows = [{"shop": "abc"[n], "price": str(factor * dice.gauss(20 + n, 0.3)), "tip": n or None} for n in shops]
+        return described(rows)
+
+    before = streaks(1)
+    assert streaks(1).compare(before) == []
+    assert [(each.field, each.kind) for each in streaks(100).compare(before)] == [("price", "shifted")]
