@@ -73,6 +73,8 @@ class _TimedEnd(ABC, Generic[Report]):
     def _start(self, *, at_once: bool = False) -> None:
         """Set the timer for the time limit, and end the sources."""
         if self._run.breakpoint is not None:  # an end must not wait for a person
+            if self.verb == "suspend":
+                self._run.breakpoint.warn_of_suspend()
             self._run.remove_breakpoint()
         self._set_force_timer()
         if at_once:

@@ -292,7 +292,8 @@ class LocalRun(BaseRun):
         - `when` is an expression such as `sw.col("price") < 0`, or a function that does not change its item. A plain
           value has the field "value". An item for which the condition raises passes, with one warning. Text
           that is compared with a number is read as one. `is_null()` also finds the empty cells of a CSV file.
-        - `at` is a connected port such as "parse.out", or an edge such as "parse.out -> total.in".
+        - `at` is a connected port such as "parse.out", or an edge such as "parse.out -> total.in". The name of a node
+          stands for its port `out`, or for the input of a sink.
 
         A run has one breakpoint, so a second replaces the first. A drain or suspend removes it, and a newer run does
         not inherit it. A checkpoint or configuration that is under way at a hit answers so, and arrives after `resume`.

@@ -34,6 +34,8 @@ T = TypeVar("T")
 _COMMIT_SECONDS = 60.0
 _TAP_SECONDS = 1.0
 """Shards are tapped for this long at a time, so that no tap stays behind on a shard without items."""
+_START_SECONDS = 60.0
+"""How long a question that comes directly after `start` waits for the workers."""
 _PEEK_SECONDS = 2.0
 """How long a peek waits for a silent shard. In a longer wait, the other shards would forget who is peeking."""
 _READ_SECONDS = 0.1
@@ -162,7 +164,8 @@ async def _ask_all_shards_of(cluster: Coordinator, nodes: Collection[str], quest
     def have_started() -> bool:
         return cluster.lifecycle.over or all(each in known and known[each].state != "starting" for each in numbers)
 
-    await cluster.until(have_started, MARGIN_SECONDS)
+    is_starting = cluster.lifecycle.state is State.STARTING and cluster.role != "standby"
+    await cluster.until(have_started, _START_SECONDS if is_starting else MARGIN_SECONDS)
     shards = [each for each in cluster.roster.answering() if each.number in numbers and not cluster.lifecycle.over]
     parts = await _answers_by_shard(cluster, shards, question, question.duration() + MARGIN_SECONDS)
     if cluster.lifecycle.over and len(parts) < len(numbers):

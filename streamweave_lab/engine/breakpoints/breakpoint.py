@@ -21,7 +21,8 @@ from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.showing import did_you_mean, show, some_of
+from streamweave_lab.graph.node import role_of
+from streamweave_lab.showing import did_you_mean, how_many, show, some_of
 from streamweave_lab.status.document import BreakpointStatus
 
 if TYPE_CHECKING:
@@ -47,6 +48,8 @@ def set_breakpoint(run: Execution, when: When | None, at: str | None, pause: Cal
 
     if run.lifecycle.over or run.requested_end is not None:
         raise IllegalMoveError(run.name, "pause", run.lifecycle.state.value)
+    if isinstance(at, str) and at in run.graph.nodes:
+        at += ".in" if role_of(run.graph[at]) == "sink" else ".out"
     channels = [each for each in run.core.channels if at in (each.source, each.target, each.name)]
     if at is None or not channels:
         ports = [*dict.fromkeys(port for each in run.core.channels for port in (each.source, each.target))]
@@ -116,6 +119,16 @@ class Breakpoint:
         self.end_step()
         self.search.tell_problem()
         self._changed.set()
+
+    def warn_of_suspend(self) -> None:
+        """Warn if an item is held, because its user may expect corrected code to get it after the resume."""
+        if self.hit is not None:
+            items = how_many(max(each.left for each in self._edges_of(self._paused_at)), "item")
+            message = (
+                f"the breakpoint at {self.at} is removed, and this run's code processes the {items} waiting there; to "
+                f"give them to corrected code, start without resume=, or stop them with sw.Expect(…, strict=True)"
+            )
+            self._run.events.add("data.breakpoint_passed", message, level="warning")
 
     # --- Going on ---
 

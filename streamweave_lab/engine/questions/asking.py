@@ -6,6 +6,7 @@ in this process, on workers, or in another process.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from enum import Enum
 from typing import Any, Protocol, TypeVar
 
@@ -113,10 +114,10 @@ class Asking(Protocol):
         histogram or its commonest values. The name of a node stands for its port `out`, or for the input of a sink.
         The look also ends with the run. A paused or ended run gives a description without fields.
 
-        The look takes a few percent of the run's time, and keeps at most 10,000 items. Beyond that it describes a
-        sample, and says so. `full=True` counts every item, and slows a fast run several times. Beyond 5,000 values in a
-        field (fewer with over 100 fields), it needs the extra `sketches`, and estimates `distinct`, percentiles and
-        the shares of values.
+        The look takes at most half a second and a tenth of the run's time, and keeps at most 10,000 items. Beyond that
+        it describes a sample, and says so. `full=True` counts every item, at a few million values a second. Beyond
+        5,000 different values in a field (fewer with over 100 fields), it needs the extra `sketches`, and estimates
+        `distinct`, percentiles and the shares of values.
 
         Items pass the graph's `redact` first, and secrets are masked. At most 1,000 fields are described, down to six
         levels. Texts are cut to 100 characters, and a list is described by its length.
@@ -124,7 +125,9 @@ class Asking(Protocol):
         Raises: KeyError if no edge has the port; ValueError for a wrong number of seconds.
         """
         seconds = as_seconds("describe", "seconds", seconds)
-        return await answer_of(self, DescribeQuestion(_port_named(self.status(), port), full, seconds=seconds))
+        found = await answer_of(self, DescribeQuestion(_port_named(self.status(), port), full, seconds=seconds))
+        is_paused = self.status().state == "paused"
+        return replace(found, summary=f"{found.summary} The run is paused.") if is_paused else found
 
     async def hot_keys(self, node: str, seconds: Duration = 2) -> HotKeys:
         """Look at a node's input for `seconds`, and return the ten keys with the most items, their shares and shards.
@@ -138,13 +141,15 @@ class Asking(Protocol):
 
 
 def _port_named(status: Status, name: str) -> str:
-    """Return the connected port that a port's or a node's name stands for. Raises: KeyError."""
+    """Return the connected port that the name of a port, edge or node stands for. Raises: KeyError."""
     ports = [*dict.fromkeys(port for edge in status.edges for port in (edge.source, edge.target))]
     is_sink = any(node.name == name and node.role == "sink" for node in status.nodes)
-    for port in (str(name), f"{name}.in" if is_sink else f"{name}.out"):
+    for port in (str(name).partition(" -> ")[0], f"{name}.in" if is_sink else f"{name}.out"):
         if port in ports:
             return port
     hint = did_you_mean(str(name), ports, f"there is {some_of(ports)}", repr)
+    if any(name == f"{node.name}.{port}" for node in status.nodes for port in node.items_out):
+        hint = "connect it, for example to a Count"
     raise KeyError(f"no edge of run {status.graph!r} has the port {name!r}; {hint}")
 
 

@@ -4,24 +4,23 @@ from __future__ import annotations
 
 from streamweave_lab.clock import Clock
 
-_BURST_SECONDS = 0.025
-"""The most time that can be saved up while nothing is done."""
-
 
 class Budget:
     """A token bucket of seconds, which lets work take a `share` of the time. An overdraft means a longer wait."""
 
-    def __init__(self, clock: Clock, share: float) -> None:
+    def __init__(self, clock: Clock, share: float, burst: float = 0.025) -> None:
+        self._burst = burst
+        """The most seconds that can be saved up while nothing is done."""
         self._share = share
         self._clock = clock
-        self.seconds_left = _BURST_SECONDS
+        self.seconds_left = self._burst
         self._began_at = clock.now()
 
     def begin(self) -> bool:
         """Add the time earned since the last call, and return whether any is left for work that begins now."""
         now = self._clock.now()
         earned = (now - self._began_at) * self._share
-        self.seconds_left = min(_BURST_SECONDS, self.seconds_left + earned)
+        self.seconds_left = min(self._burst, self.seconds_left + earned)
         self._began_at = now
         return self.seconds_left > 0
 

@@ -118,8 +118,22 @@ def _changes_in(old: FieldDescription, new: FieldDescription, sizes: _Sizes) -> 
             return
         if _is_in_place(old, new):
             return
-    if not (is_retyped or old.trend or is_time(old)):
+    if is_retyped:
+        return
+    if min(sizes.before, sizes.after) >= FEWEST_ITEMS and _has_left_its_range(old, new):
+        yield "shifted", f"has shifted: now {new.range}, was {old.range}"
+    elif not (old.trend or is_time(old)):
         yield from _changed_value(old, new, sizes)
+
+
+def _has_left_its_range(old: FieldDescription, new: FieldDescription) -> bool:
+    """Return whether all times have gone back or lost their ISO form, or all texts begin with other letters."""
+    old_min, old_max, new_min, new_max = map(str, (old.min, old.max, new.min, new.max))
+    if time_in(old_min) and time_in(old_max):
+        has_gone_back = new_max[:10] < old_min[:10] and old.trend >= 0  # by dates, because clocks are put back
+        return has_gone_back or not (time_in(new_min) or time_in(new_max))
+    are_steady_texts = old.type == new.type == "str" and old.distinct > len(old.commonest) and not old.trend
+    return are_steady_texts and (new_max[:1] < old_min[:1] or new_min[:1] > old_max[:1])
 
 
 def _has_shifted(old: FieldDescription, new: FieldDescription, sizes: _Sizes) -> bool:
@@ -127,7 +141,10 @@ def _has_shifted(old: FieldDescription, new: FieldDescription, sizes: _Sizes) ->
     if old.trend:
         has_turned_back = after[50] < before[0] if old.trend > 0 else after[50] > before[100]
         is_clock = isclose(before[0], before[100], rel_tol=_SAME_NUMBER)
-        return has_turned_back or (is_clock and after[50] > _OTHER_UNIT * abs(before[50]))
+        has_other_unit = is_clock and after[50] > _OTHER_UNIT * abs(before[50])
+        had_no_repeats = max(old.commonest.values()) * FEWEST_ITEMS <= 1 and not is_clock
+        is_stuck = had_no_repeats and new.distinct == 1 and sizes.after >= FEWEST_ITEMS
+        return has_turned_back or has_other_unit or is_stuck
     if _is_in_place(old, new):
         return False
     return any(

@@ -38,7 +38,7 @@ class FieldDescription:
     """The share of each type, the commonest first. A text such as "9.5" is a "numeric str", and counts as a number in
     the figures. An infinite number has the type "infinity", and is in no figure."""
     missing: float
-    """The share of items that lack the field, or have None, NaN or NaT there."""
+    """The share of items that lack the field, or have None, NaN or NaT there. With a CSV source, empty texts too."""
     distinct: int
     """How many different values were seen; 0 for a record, whose fields have rows of their own."""
     commonest: dict[str, float]

@@ -63,9 +63,7 @@ def _rule_for(field: FieldDescription, description: Description) -> _Rule | None
         are_whole = MASK not in choices and "…" not in choices
         if field.types.keys() <= {"str", NUMERIC_TEXT} and has_all_choices and are_whole:
             return _Rule("{}_is_known", f"{{}}.is_in([{choices}])", f"{{}} in [{choices}]")
-    # An empty cell of a CSV file is missing to a rule.
-    may_be_empty = field.min == "" or (bool(field.percentiles) and "str" in field.types)
-    return None if field.missing or may_be_empty else _Rule("has_{}", "{}.is_not_null()", "{} is not None")
+    return None if field.missing else _Rule("has_{}", "{}.is_not_null()", "{} is not None")
 
 
 def _code_of(rule: _Rule, field: FieldDescription) -> str | None:

@@ -30,7 +30,7 @@ class Rules:
     def __init__(self) -> None:
         self._marks: defaultdict[tuple[str, str], deque[tuple[float, RuleStatus]]] = defaultdict(deque)
         """By node and rule: the times and counts of looks, from where its recent items begin."""
-        self._low: dict[str, set[str]] = {}
+        self._low: dict[str, dict[str, RuleStatus]] = {}
         """By node: the rules that its finding is about."""
 
     def judge(self, look: Look) -> None:
@@ -38,9 +38,11 @@ class Rules:
         for node in look.nodes:
             if recent := [self._recent(node.name, rule, look) for rule in node.rules or () if rule.checked]:
                 look.figures[node.name]["recent_shares"] = {rule.name: rule.share for rule in recent}
-                standing = self._low[node.name] if (BROKEN_RULE, node.name) in look.standing else ()
+                standing = self._low[node.name] if (BROKEN_RULE, node.name) in look.standing else {}
                 if low := [rule for rule in recent if (is_low if rule.name in standing else _is_clearly_low)(rule)]:
-                    self._low[node.name] = {rule.name for rule in low}
+                    # A finding keeps its example, so that its text stays calm enough to read.
+                    low = [replace(rule, examples=standing.get(rule.name, rule).examples) for rule in low]
+                    self._low[node.name] = {rule.name: rule for rule in low}
                     look.findings.append(finding_of(node.name, low, look.status.taken_at))
 
     def _recent(self, node: str, rule: RuleStatus, look: Look) -> RuleStatus:

@@ -184,7 +184,7 @@ async def test_a_condition_means_the_same_as_data_and_tells_a_problem_once(form,
 @virtually
 async def test_wrong_arguments_are_refused_and_a_failure_reaches_who_waits():
     run = sw.Graph("bad", sw.Replay("rows", ["x"]) >> sw.Map("parse", int) >> sw.Count("n")).start()
-    for at in (None, "parse", "parse.error"):
+    for at in (None, "pars.out", "parse.error"):
         with pytest.raises(ValueError, match=r"parse\.(out|in)"):
             await run.pause(when=NEGATIVE, at=at)
     for when in (None, "price < 0", asyncio.sleep):
@@ -277,3 +277,13 @@ async def test_the_cells_of_a_csv_file_are_read_as_a_filter_would_read_them(when
     pd.DataFrame([row | {"user": None if row["n"] in BAD else "ann"} for row in ROWS]).to_csv(tmp_path / "a.csv")
     flow = sw.connectors.CSV("rows", tmp_path / "a.csv") >> sw.Filter("parse", keep) >> sw.Count("out")
     assert [int(row["n"]) for row in await hits(sw.Graph("shop", flow).start(), when)] == BAD
+
+
+@virtually
+async def test_a_resume_at_a_hit_warns_that_the_earlier_code_gets_the_item():
+    run = shop().start()
+    await run.pause(when=NEGATIVE, at="parse")
+    assert (await run.breakpoint_hit()).edges == ("parse.out -> tax.in",)
+    with pytest.warns(RuntimeWarning, match="this run's code processes the .* waiting there"):
+        await (newer := shop().start(resume=True)).done()
+    assert newer["out"].items == ROWS

@@ -20,6 +20,7 @@ from streamweave_lab.status.data.description import Description
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
     from streamweave_lab.engine.questions.data.field_look import FieldLook
+    from streamweave_lab.engine.questions.data.look import Effort
     from streamweave_lab.engine.questions.data.tally import Tally
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.status.document import Status
@@ -68,11 +69,11 @@ class DescribeQuestion(_PortQuestion[Description], LookingQuestion[Description])
         if self.full and self.reader:
             raise ValueError("a reader gets only samples; give either full or reader")
 
-    def begin_look(self, run: Execution, most_cells: int) -> FieldLook:
+    def begin_look(self, run: Execution, effort: Effort) -> FieldLook:
         """Begin to look at the port."""
         from streamweave_lab.engine.questions.data.field_look import FieldLook, FullLook  # few runs need these
 
-        return (FullLook if self.full else FieldLook)(run, self.port, most_cells)
+        return (FullLook if self.full else FieldLook)(run, self.port, effort)
 
     async def answer(self, run: Execution) -> Description:
         """Describe the items of a run in this process."""

@@ -6,7 +6,7 @@ from collections.abc import Generator
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.questions.data.flat_rows import Flattener
-from streamweave_lab.engine.questions.data.look import Look, Seen, WatchedPort
+from streamweave_lab.engine.questions.data.look import Effort, Look, Seen, WatchedPort
 from streamweave_lab.engine.questions.data.tally import Tally
 from streamweave_lab.engine.questions.port_listeners import outputs_by_port
 from streamweave_lab.engine.questions.slices import run_at_once
@@ -21,11 +21,11 @@ _ROWS_AT_ONCE = 1000
 class FieldLook(Look):
     """Keeps a sample of flat rows."""
 
-    def __init__(self, run: Execution, port: str, most_cells: int) -> None:
-        self._flattener = Flattener(port, run.events.texts)
+    def __init__(self, run: Execution, port: str, effort: Effort) -> None:
+        self._flattener = Flattener(port, run.events.texts, has_cells=bool(run.core.field_uses))
         self._tally = Tally(is_redacted=run.graph.redact is not show_item)
         outputs = outputs_by_port(run.graph).get(port, [])
-        super().__init__(run.core, [(output, self._flattener) for output in outputs], most_cells)
+        super().__init__(run.core, [(output, self._flattener) for output in outputs], effort)
 
     def tallied(self, seen: Seen) -> Generator[None, None, Tally]:
         """Return the counts of what was seen."""

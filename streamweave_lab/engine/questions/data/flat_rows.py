@@ -101,7 +101,9 @@ class _Field:
 class Flattener:
     """Makes the flat rows of one port's items, and remembers their fields."""
 
-    def __init__(self, port: str, texts: ItemTexts) -> None:
+    def __init__(self, port: str, texts: ItemTexts, *, has_cells: bool) -> None:
+        self._empty_text = None if has_cells else ""
+        """An empty cell of a CSV file is missing, as it is to expressions."""
         self._port = port
         self._texts = texts
         self._root = _Field("", ())
@@ -165,6 +167,8 @@ class Flattener:
     def _plain(self, name: str, value: Any) -> Any:
         """Return the value of the field `name` as a flat row has it."""
         if type(value) is str:
+            if not value:
+                return self._empty_text
             return self._masked_short(name, value) if len(value) <= LONGEST_CELL else self._masked(name, value)
         if is_missing(value):
             return None

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.engine.events.item_cells import LONGEST_CELL
 from streamweave_lab.engine.events.item_texts import LONGEST_SECRET
 from streamweave_lab.engine.questions.base import NodeQuestion
-from streamweave_lab.engine.questions.data.look import Look, seen_text
+from streamweave_lab.engine.questions.data.look import Effort, Look, seen_text
 from streamweave_lab.engine.questions.data.looking import ENDED, LookingQuestion
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.facts import keys_by_input
@@ -43,7 +43,7 @@ class HotKeysQuestion(NodeQuestion[HotKeys], LookingQuestion[HotKeys]):
     name = "hot-keys"
     answer_type = HotKeys
 
-    def begin_look(self, run: Execution, most_cells: int) -> Look:
+    def begin_look(self, run: Execution, effort: Effort) -> Look:
         """Begin to look at the node's inputs. Raises: ValueError if it has no keys."""
         keys = keys_by_input(run.core.by_name[self.node].node)
         if not keys:
@@ -51,7 +51,7 @@ class HotKeysQuestion(NodeQuestion[HotKeys], LookingQuestion[HotKeys]):
                 f"node {self.node!r} has no key; run.describe(port) has the commonest values of each field"
             )
         edges = [edge for edge in run.graph.edges if edge.target.node.name == self.node and edge.target.name in keys]
-        return Look(run.core, [(edge.source, partial(_key_row, keys[edge.target.name])) for edge in edges], most_cells)
+        return Look(run.core, [(edge.source, partial(_key_row, keys[edge.target.name])) for edge in edges], effort)
 
     async def answer(self, run: Execution) -> HotKeys:
         """Count the keys in this process."""

@@ -29,10 +29,10 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.batch import Batch
     from streamweave_lab.graph.port import Out
 
-TIME_SHARE = 0.02
 _BATCH_SECONDS = 0.0003
 _BATCH_SHARE = 0.1
-"""A batch may take these seconds, and this share of the time that is saved up. Many small parts make a fair sample."""
+_LONGEST_BATCH = 0.002
+"""A batch gets `_BATCH_SECONDS` and a share of the time that is saved up. Many small parts make a fair sample."""
 _FIRST_ITEMS = 8
 _UNWEIGHED_ROWS = 500
 RECENT_SECONDS = 5.0
@@ -40,6 +40,14 @@ RECENT_ITEMS = 100
 """A reader sees the present *span* and the one before. A span ends when it has both these seconds and these items."""
 
 RowMaker = Callable[[Any], dict[str, Any]]
+
+
+class Effort(NamedTuple):
+    """The most that a look may cost."""
+
+    time_share: float
+    burst_seconds: float
+    cells: int
 
 
 class Seen(NamedTuple):
@@ -98,12 +106,12 @@ class WatchedPort(PortListener):
 class Look:
     """Begins at once. Use it on the run's event loop."""
 
-    def __init__(self, core: Core, outputs: Sequence[tuple[Out[Any], RowMaker]], most_cells: int) -> None:
+    def __init__(self, core: Core, outputs: Sequence[tuple[Out[Any], RowMaker]], effort: Effort) -> None:
         self.core = core
         self._loop = asyncio.get_running_loop()
         self._random = Random(0)  # noqa: S311 - for a sample; seeded so that virtual time repeats itself
-        self._budget = Budget(core.clock, TIME_SHARE)
-        self.new_sample = partial(Sample, most_cells // max(1, len(outputs)), self._random)
+        self._budget = Budget(core.clock, effort.time_share, effort.burst_seconds)
+        self.new_sample = partial(Sample, effort.cells // max(1, len(outputs)), self._random)
         self.ports = [WatchedPort(self, output, row_of) for output, row_of in outputs]
         self._began = self._span_began = self._position()
         self._next_step: asyncio.Handle | None = None
@@ -153,13 +161,14 @@ class Look:
         step = next(each for each in count(self._random.randrange(size // 4, size // 2)) if gcd(each, size) == 1)
         start = self._random.randrange(size)
         rows: dict[int, dict[str, Any]] = {}
+        seconds = min(_LONGEST_BATCH, _BATCH_SECONDS + _BATCH_SHARE * self._budget.seconds_left)
         deadline = None
         while len(rows) < size and (deadline is None or self.core.clock.now() < deadline):
             numbers = range(len(rows), min(size, 2 * len(rows) + _FIRST_ITEMS))
             indexes = [(start + step * number) % size for number in numbers]
             rows.update(zip(indexes, map(port.row_of, items_at(items, indexes)), strict=True))
             # The first rows do not count, because whole columns may have been converted for them.
-            deadline = deadline or self.core.clock.now() + _BATCH_SECONDS + _BATCH_SHARE * self._budget.seconds_left
+            deadline = deadline or self.core.clock.now() + seconds
         return [rows[index] for index in sorted(rows)]
 
     def _listen(self) -> None:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.engine.questions.base import Question
-from streamweave_lab.engine.questions.data.look import Look, Seen
+from streamweave_lab.engine.questions.data.look import Effort, Look, Seen
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
@@ -23,9 +23,10 @@ LONGEST_LOOK = 600
 MOST_LOOKS = 32
 FORGET_SECONDS = 10.0
 _LONGEST_READER = 200
-_CELLS = 200_000
-_CELLS_OF_READER = 24_000
-"""A reader's sample is smaller, because it is counted again for each answer."""
+_ONCE = Effort(time_share=0.1, burst_seconds=0.5, cells=200_000)
+"""The burst reaches every batch of a table that passes within a moment."""
+_OF_READER = Effort(time_share=0.02, burst_seconds=0.025, cells=24_000)
+"""A tab may stay open, and its sample is counted again for each answer."""
 _COUNTING_SECONDS = 5.0
 
 ENDED = "The run has ended, and items are seen only while they pass."
@@ -75,7 +76,7 @@ class LookingQuestion(Question[A]):
         return _COUNTING_SECONDS + (0 if self.reader else self.seconds)
 
     @abstractmethod
-    def begin_look(self, run: Execution, most_cells: int) -> Look:
+    def begin_look(self, run: Execution, effort: Effort) -> Look:
         """Begin to look. Raises: ValueError to refuse."""
 
     async def look(self, run: Execution) -> tuple[Look, Seen] | None:
@@ -90,7 +91,7 @@ class LookingQuestion(Question[A]):
                 raise ValueError(
                     f"{MOST_LOOKS} others already look at the data of this run; ask again when one has ended"
                 )
-            look = self.begin_look(run, _CELLS_OF_READER if self.reader else _CELLS)
+            look = self.begin_look(run, _OF_READER if self.reader else _ONCE)
             lease = run.looks.leases[owner] = _Lease(self, look)
         if self.reader:
             if lease.timer is not None:

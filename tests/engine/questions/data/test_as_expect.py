@@ -55,11 +55,11 @@ def test_the_texts_of_a_csv_file_get_figures_and_meet_their_rules(tmp_path):
 
     found = run_virtual(look())
     assert (found["some"].type, found["some"].range, found["some"].mean) == (
-        "numeric str 97 %, str 3.3 %",
+        "numeric str",
         "1 to 29",
         pytest.approx(15),
     )
-    assert found["id"].trend == 1
+    assert (found["id"].trend, found["kind"].missing) == (1, pytest.approx(1 / 3))
     assert short_rules(found.as_expect(), source) == []
 
 
