@@ -61,7 +61,7 @@ class FieldDescription:
 
     @property
     def type(self) -> str:
-        """The types in words, such as "float" or "float 97 %, str 3 %"."""
+        """The types in words, such as "float" or "float (97 %), str (3 %)"."""
         return shares_text(self.types) if len(self.types) > 1 else next(iter(self.types), "")
 
     @property
@@ -180,7 +180,7 @@ def share_text(share: float) -> str:
 
 def shares_text(shares: dict[str, float]) -> str:
     """Return the first three names, each with its share."""
-    first = [f"{cut_to(name, _PRINTED_CHARACTERS)} {share_text(share)}" for name, share in [*shares.items()][:3]]
+    first = [f"{cut_to(name, _PRINTED_CHARACTERS)} ({share_text(share)})" for name, share in [*shares.items()][:3]]
     return ", ".join([*first, "…"] if len(shares) > len(first) else first)
 
 

@@ -52,12 +52,13 @@ export function asking<A>(
       if (isFinal || isTooSoon || !inSight()) return;
     }
     const mine = ++turn;
+    const factor = text === asked ? pauses : PAUSES; // the first answer of a look is empty, so the second must not wait
     asked = text;
     due = Infinity;
     isFinal = over;
     askOnce<A>(link, name, fields, (reply) => {
       if (mine !== turn) return;
-      const pause = Math.min(LONGEST_PAUSE, Math.max(LEAST_PAUSE, pauses * (performance.now() - began)));
+      const pause = Math.min(LONGEST_PAUSE, Math.max(LEAST_PAUSE, factor * (performance.now() - began)));
       due = performance.now() + pause;
       // No update comes while a run is idle, and the last change may have come after this answer.
       setTimeout(() => mine === turn && ask(fields), pause + 10);

@@ -140,9 +140,9 @@ class Unreadable:
 @pytest.mark.parametrize(
     ("values", "kind", "span", "distinct"),
     [
-        ([1, 1.0, True, 2], "int 50 %, float 25 %, bool 25 %", "1 to 2", 3),
+        ([1, 1.0, True, 2], "int (50 %), float (25 %), bool (25 %)", "1 to 2", 3),
         ([None, nan, pd.NaT, pd.NA], "", "", 0),
-        ([1.5, 2.5, 3.5, -inf], "float 75 %, infinity 25 %", "1.5 to 3.5", 4),
+        ([1.5, 2.5, 3.5, -inf], "float (75 %), infinity (25 %)", "1.5 to 3.5", 4),
         ([1.7e308 * (n / 10) for n in range(-10, 11)], "float", "-1.7e+308 to 1.7e+308", 21),
         ([2**70 + n for n in range(12)], "int", f"{2**70} to {2**70 + 11}", 12),
         ([np.int32(3), np.uint8(4)], "int", "3 to 4", 2),
