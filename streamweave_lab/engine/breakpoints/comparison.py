@@ -64,23 +64,16 @@ def as_data(when: object) -> dict[str, Any]:
 def _members(when: object) -> object:
     match when:
         case Expression(symbol="~", operands=[Expression(symbol="is_null", operands=[field])]):
-            return {"field": _path(field), "op": "is_not_null"}
+            return {"field": field._dotted_name, "op": "is_not_null"}
         case Expression(symbol="is_null", operands=[field]):
-            return {"field": _path(field), "op": "is_null"}
+            return {"field": field._dotted_name, "op": "is_null"}
         case Expression(symbol="str.contains", operands=[field, part, True]):
-            return {"field": _path(field), "op": "contains", "value": part}
+            return {"field": field._dotted_name, "op": "contains", "value": part}
         case Expression(symbol=op, operands=[field, Expression(symbol="value", operands=[value])]):
             # Text takes the type of the field that it is compared with.
             return {
-                "field": _path(field),
+                "field": field._dotted_name,
                 "op": op,
                 "value": str(value) if isinstance(value, date | Decimal) else value,
             }
     return when
-
-
-def _path(field: Expression) -> str | None:
-    """Return a name such as "user.city"; None for a calculation."""
-    if field.symbol == "part" and (outer := _path(field.operands[0])):
-        return f"{outer}.{field.operands[1]}"
-    return field.operands[0] if field._is_field else None

@@ -462,6 +462,13 @@ class Expression:
         return gives if isinstance(gives, str) else gives(self)
 
     @property
+    def _dotted_name(self) -> builtins.str | None:
+        """The name of a field, such as "user.city" for a nested one; None for a calculation."""
+        if self.symbol == "part" and (outer := self.operands[0]._dotted_name):
+            return f"{outer}.{self.operands[1]}"
+        return self.operands[0] if self._is_field else None
+
+    @property
     def _members(self) -> tuple[Expression, ...]:
         """The parts of a list of names, as in `key=["a", "b"]`; for any other expression, itself."""
         return self.operands if self._is_tuple else (self,)

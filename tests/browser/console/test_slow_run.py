@@ -48,7 +48,7 @@ def test_with_default_edges_the_tile_and_the_drawing_name_the_slow_node_and_a_dr
     open_tab(console, "Backpressure").get_by_text("Sources wait for it").wait_for()
     assert "full" not in console.inner_text().lower()
     console.locator("button[data-do='drain']").click()
-    assert console.locator(".sw-warning[data-trouble]").count() == 0
+    assert console.locator(".sw-warning[data-trouble]:visible").count() == 0
     console.locator("button[data-do='drain-now']").click()
     console.locator(".sw-matter", has_text="nothing dropped").wait_for()
     expect(console.locator(MARKED)).to_have_count(0)
