@@ -62,7 +62,7 @@ def test_both_drain_dialogs_warn_before_items_are_dropped_and_offer_enough_time(
     book.run(0)
     console = live(book)
     console.locator("button[data-do='drain']").click()
-    warning = console.locator(".sw-warning")
+    warning = console.locator(".sw-warning:visible")
     expect(warning).to_contain_text(re.compile(r"items would be dropped\. api needs about [45]\d"))
     assert findings(book.page, ".sw-console") == []
     console.locator("button[data-do='allow-time']").click()
