@@ -1,4 +1,4 @@
-"""A strict Expect goes on with the history that an earlier version has stored."""
+"""A strict Expect resumes from the counts in an earlier version's checkpoint."""
 
 import pytest
 

@@ -111,7 +111,7 @@ class Breakpoint:
         await self._changed.wait()
 
     def remove(self) -> None:
-        """Let all items pass from now on."""
+        """Stop watching the edges, and release any item that is held."""
         self._core.observers -= 1
         for channel in self._channels:
             channel.ration = None

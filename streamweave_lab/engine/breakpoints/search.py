@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from streamweave_lab.engine.breakpoints.comparison import Comparison, When, as_data
-from streamweave_lab.engine.questions.data.flat_rows import is_record, members_of
+from streamweave_lab.engine.questions.data.flat_rows import LONG_NUMBER, is_record, members_of
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.fields.expressions import Expression
@@ -37,8 +37,6 @@ if TYPE_CHECKING:
 _PLAIN = (str, Number, date, time, timedelta, type(None))
 """Values without fields, of which a text shows everything."""
 _LONGEST_ITEM = 1000
-_LONG_NUMBER = 1e11
-"""A number of this size may be a secret from the environment."""
 _MANY_ITEMS = 1000
 """So many items without a field suggest that later ones will not have it either."""
 
@@ -193,7 +191,7 @@ class Search:
 
     def _masked(self, name: str, value: Any) -> Any:
         """Return a plain value that has no secret as it is, and anything else as the text that is shown."""
-        is_short_number = type(value) in (int, float) and abs(value) < _LONG_NUMBER
+        is_short_number = type(value) in (int, float) and abs(value) < LONG_NUMBER
         if (is_short_number and not self._may_hide_numbers) or is_missing(value):
             return value
         if isinstance(value, BaseException):

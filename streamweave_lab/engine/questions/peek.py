@@ -26,7 +26,7 @@ from streamweave_lab.engine.events.item_cells import ItemCell
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.questions.budget import Budget
-from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners, outputs_by_port
+from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners, outputs_by_port, why_no_port
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.redaction import show_item
@@ -108,9 +108,7 @@ class Peek(Question[Peeked]):
     def why_not_found(cls, graph: Graph, fields: Mapping[str, str]) -> str | None:
         """Return the text of an HTTP 404 if a port is given that no edge has; else None."""
         port = fields.get("port", "")
-        if not port or port in outputs_by_port(graph):
-            return None
-        return f"no edge has the port {port[:80]!r}; GET /status lists the edges"
+        return why_no_port(graph, port) if port else None
 
     def answer_at_once(self, run: Execution) -> Future[Peeked] | None:
         """Return a finished future if the caller is on the run's loop or the run has ended; else None, for `answer`."""

@@ -40,6 +40,13 @@ def outputs_by_port(graph: Graph) -> dict[str, list[Out[Any]]]:
     return {port_name: list(by_name.values()) for port_name, by_name in outputs.items()}
 
 
+def why_no_port(graph: Graph, port: str) -> str | None:
+    """Return the text of an HTTP 404 if no edge has the port; else None."""
+    if port in outputs_by_port(graph):
+        return None
+    return f"no edge has the port {port[:80]!r}; GET /status lists the edges"
+
+
 def attach_listeners(core: Core, listeners: Iterable[tuple[Out[Any], PortListener]]) -> Callable[[], None]:
     """Give each listener the batches of its output port. Return the function that detaches them all.
 

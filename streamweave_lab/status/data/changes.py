@@ -24,7 +24,7 @@ _SMALL = 0.3
 _LARGE = 0.5
 """The h from 50 % to 74 %. The values of a healthy stream wander more than its types do."""
 _SAME_NUMBER = 1e-4
-"""A smaller relative shift is none. Seconds since 1970 may not have risen within a short description."""
+"""Smaller relative shifts are ignored, because a clock in seconds can look constant in a short description."""
 _OTHER_UNIT = 100
 
 Kind = Literal["new", "lost", "retyped", "missing", "shifted", "values"]

@@ -1,4 +1,4 @@
-"""Judge the counts of each Expect: for the finding "broken rule", for the warning at the end, and for `verify`.
+"""Decide whether the rules of an Expect hold often enough. Findings, the final warning and `verify` use this.
 
 A finding begins when the recent share is clearly below `at_least`, and stays while it is below at all.
 """

@@ -12,7 +12,7 @@ from streamweave_lab.engine.events.item_cells import ItemCell
 from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.questions.data.looking import ENDED, LookingQuestion
 from streamweave_lab.engine.questions.peek import LONGEST_ITEM, MAX_ITEMS, Peeked, PeekedItem, joined_peeks
-from streamweave_lab.engine.questions.port_listeners import outputs_by_port
+from streamweave_lab.engine.questions.port_listeners import outputs_by_port, why_no_port
 from streamweave_lab.engine.questions.slices import run_at_once, run_in_slices
 from streamweave_lab.showing import cut_to
 from streamweave_lab.status.data.description import Description
@@ -38,12 +38,7 @@ class _PortQuestion(Question[A]):
     @classmethod
     def why_not_found(cls, graph: Graph, fields: Mapping[str, str]) -> str | None:
         """Return the text of an HTTP 404 if no edge has the port; else None."""
-        port = fields.get("port", "")
-        return (
-            None
-            if port in outputs_by_port(graph)
-            else f"no edge has the port {port[:80]!r}; GET /status lists the edges"
-        )
+        return why_no_port(graph, fields.get("port", ""))
 
     def nodes_in(self, graph: Graph) -> Collection[str]:
         """Return the senders, because items are seen where they are sent."""

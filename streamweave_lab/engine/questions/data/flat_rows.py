@@ -42,7 +42,7 @@ _HASHED_CHARACTERS = 100_000
 """Long texts are told apart by their length, and by this many characters at each end."""
 _NUMERAL = re.compile(r"-?(0|[1-9][0-9]{0,14})(\.[0-9]+)?([eE][+-][0-9]{1,2})?")
 """Digits with a leading zero, or more than a float holds, are a code."""
-_SHORT_NUMBER = 10**11
+LONG_NUMBER = 10**11
 """A smaller number in the environment does not count as a secret."""
 
 Path = tuple[str | int, ...]
@@ -134,7 +134,7 @@ class Flattener:
         if not is_record(item):
             return {"value": self._plain("value", item)}
         row: FlatRow = {}
-        unmasked_below = 0 if texts.secrets.any else _SHORT_NUMBER
+        unmasked_below = 0 if texts.secrets.any else LONG_NUMBER
         records = [(self._root, item)]
         for outer, record in records:  # it grows meanwhile, so that outer fields come first
             for key, value in members_of(record):
