@@ -66,10 +66,19 @@ _SWITCH_INTERVAL = _ShortSwitchInterval()
 
 
 class _Check(NamedTuple):
-    """When the watchdog has checked, and how much processor time the process had used by then. Both in seconds."""
+    """When the watchdog has checked, and for how long the process had worked and been paused by then. In seconds."""
 
     at: float
     processor_time: float
+    paused: float = 0.0
+    """A total, because either thread may wake first after a pause, and the other must still find it."""
+
+    def again(self) -> _Check:
+        """Return a check of this moment. A long gap was a pause, unless code has kept the GIL and the processor."""
+        now, used = SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used()
+        gap = now - self.at
+        was_paused = gap > STALL_SECONDS and used - self.processor_time < gap / 10
+        return _Check(now, used, self.paused + gap if was_paused else self.paused)
 
 
 class _Suspect(NamedTuple):
@@ -96,7 +105,7 @@ class LoopMonitor:
         """During a stall: at which of the user's lines the watchdog has seen the loop, and how often."""
         self._run_seconds_at_beat: dict[int, float] = {}
         """By the id of a node's runner: how long it had run at the last heartbeat."""
-        self._last_check = _Check(self.beat_at, SYSTEM_CLOCK.used())
+        self._last_check = self._check_at_beat = _Check(self.beat_at, SYSTEM_CLOCK.used())
         self._loop_thread_id = 0
         self._runs: list[HostedRun] = []
         self._shutdown_hook: AsyncGenerator[None, None] | None = None
@@ -111,6 +120,7 @@ class LoopMonitor:
         self._stop = threading.Event()
         self._loop_thread_id = threading.get_ident()
         self.beat_at = SYSTEM_CLOCK.now()
+        self._last_check = self._check_at_beat = _Check(self.beat_at, SYSTEM_CLOCK.used())
         self._timer = self.loop.call_later(BEAT_SECONDS, self._beat)
         threading.Thread(target=self._watch, args=(self._stop,), name="streamweave watchdog", daemon=True).start()
         if in_kernel():
@@ -161,29 +171,23 @@ class LoopMonitor:
     # --- The heartbeat, on the loop ---
 
     def _beat(self) -> None:
-        now = SYSTEM_CLOCK.now()
-        self.lag = max(0.0, now - self.beat_at - BEAT_SECONDS)
-        self.beat_at = now
+        check = self._last_check.again()
+        self.lag = max(0.0, check.at - self.beat_at - BEAT_SECONDS)
+        self.beat_at = check.at
         cores = scheduler_of(self.loop).runs  # one for each run on this loop, with a runner for each node
         run_seconds_before = self._run_seconds_at_beat
         self._run_seconds_at_beat = {id(runner): runner.run_seconds for core in cores for runner in core.runners}
         if self.lag > STALL_SECONDS:
             self.longest_stall = max(self.longest_stall, self.lag)
-            culprit = self._culprit = self._find_culprit(run_seconds_before)
+            culprit = self._main_suspect(check) or self._longest_running_node(run_seconds_before) or _other_code()
+            self._culprit = culprit
             message = f"{culprit.text} blocked the event loop for {self.lag:.1f} s"
             for core in cores:
                 core.report("loop.stalled", message, level="warning", subject=culprit.node, seconds=self.lag)
+        self._check_at_beat = check
         self._seconds_by_suspect = {}
         self._sightings_by_line = Counter()
         self._timer = self.loop.call_later(BEAT_SECONDS, self._beat)
-
-    def _find_culprit(self, run_seconds_before: dict[int, float]) -> _Suspect:
-        """Return what has caused the stall that is just over."""
-        if suspect := self._main_suspect():
-            return suspect
-        if self._was_process_paused():
-            return _Suspect(PROCESS_PAUSE)
-        return self._longest_running_node(run_seconds_before) or _other_code()
 
     def _longest_running_node(self, run_seconds_before: dict[int, float]) -> _Suspect | None:
         """Return the node that ran for most of a stall in which the watchdog saw nothing.
@@ -205,25 +209,23 @@ class LoopMonitor:
     # --- The watchdog, in its thread ---
 
     def _watch(self, stop: threading.Event) -> None:
-        self._last_check = _Check(SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used())
         while not stop.wait(BEAT_SECONDS):
-            now = SYSTEM_CLOCK.now()
-            if now - self.beat_at > STALL_SECONDS:
-                self._note_suspect(now)
-                self._culprit = self._main_suspect() or _other_code()
-                self._note_line()
-            self._last_check = _Check(SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used())
+            self._check()
 
-    def _note_suspect(self, now: float) -> None:
-        """Charge the time since the last check to whatever is running now."""
-        if self._was_process_paused():
-            suspect = _Suspect(PROCESS_PAUSE)
-        elif self._was_watchdog_held_up(now):
-            return  # the code that runs now may not be the code that held it up
-        else:
+    def _check(self) -> None:
+        """If the heartbeat is overdue, charge the time since the last check to whatever is running now."""
+        last, beat_at, seconds = self._last_check, self.beat_at, self._seconds_by_suspect
+        check = self._last_check = last.again()
+        if check.at - beat_at <= STALL_SECONDS:
+            return
+        # After a longer gap, the code that runs now may not be the code that held the watchdog up.
+        if (gap := check.at - last.at) <= STALL_SECONDS:
             suspect = self._running_now()
-        seconds = self._seconds_by_suspect
-        seconds[suspect] = seconds.get(suspect, 0.0) + now - self._last_check.at
+            seconds[suspect] = seconds.get(suspect, 0.0) + gap
+        culprit = self._main_suspect(check) or _other_code()
+        if beat_at == self.beat_at:  # else the heartbeat has named the culprit meanwhile
+            self._culprit = culprit
+            self._note_line()
 
     def _running_now(self) -> _Suspect:
         node = scheduler_of(self.loop).current()
@@ -242,19 +244,12 @@ class LoopMonitor:
 
     # --- For both ---
 
-    def _main_suspect(self) -> _Suspect | None:
+    def _main_suspect(self, check: _Check) -> _Suspect | None:
         """Return what was seen running for longest. What was seen last may have begun only after the culprit."""
-        return _key_of_largest(self._seconds_by_suspect.copy())
-
-    def _was_watchdog_held_up(self, now: float) -> bool:
-        return now - self._last_check.at - BEAT_SECONDS > STALL_SECONDS
-
-    def _was_process_paused(self) -> bool:
-        """Return whether the whole process stood still. Code that keeps the GIL would have used processor time."""
-        last, now = self._last_check, SYSTEM_CLOCK.now()
-        if not self._was_watchdog_held_up(now):
-            return False
-        return SYSTEM_CLOCK.used() - last.processor_time < (now - last.at) / 10  # it ran for under a tenth of the time
+        seconds = self._seconds_by_suspect.copy()
+        if (paused := check.paused - self._check_at_beat.paused) > STALL_SECONDS:
+            seconds[_Suspect(PROCESS_PAUSE)] = paused
+        return _key_of_largest(seconds)
 
 
 def _key_of_largest(amounts: dict[T, float]) -> T | None:
