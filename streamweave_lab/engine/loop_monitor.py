@@ -77,7 +77,8 @@ class _Check(NamedTuple):
         """Return a check of this moment. A long gap was a pause, unless code has kept the GIL and the processor."""
         now, used = SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used()
         gap = now - self.at
-        was_paused = gap > STALL_SECONDS and used - self.processor_time < gap / 10
+        used_while_late = used - self.processor_time - BEAT_SECONDS  # it may have been busy until this check was due
+        was_paused = gap > STALL_SECONDS and used_while_late < gap / 10
         return _Check(now, used, self.paused + gap if was_paused else self.paused)
 
 

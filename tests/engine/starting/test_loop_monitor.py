@@ -22,7 +22,8 @@ def test_a_pause_is_blamed_for_its_own_stall_only_whenever_the_watchdog_wakes(mo
     with asyncio.Runner() as runner:
         monitor = LoopMonitor(runner.get_loop())
         waiting[watchdog_wakes] = monitor._check
-        now += 5
+        now += 1.8
+        used += 0.24  # just before the pause
         wake("before")
         monitor._beat()
         wake("after")
