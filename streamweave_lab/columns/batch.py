@@ -16,7 +16,7 @@ import numpy as np
 import pyarrow as pa
 
 from streamweave_lab.columns.arrays import plain_array
-from streamweave_lab.columns.vector import Array, KnownLabels, Vector, null_mask, vector_of
+from streamweave_lab.columns.vector import Array, KnownLabels, Vector, vector_of
 from streamweave_lab.graph.items.dict_rows import as_dicts
 from streamweave_lab.graph.on_columns import AllNeedRows, InColumns, NeedsRows
 
@@ -83,12 +83,15 @@ class Block:
         kind = getattr(self._cached_column(name), "type", None)
         return getattr(kind, "value_type", kind) in (pa.string(), pa.large_string(), pa.string_view())
 
-    def missing_texts(self, name: str, places: slice | Array) -> Array:
-        """Return which of some rows lack a value in a column that `has_texts`. Raises: NeedsRows."""
+    def coded_texts(self, name: str, places: slice | Array) -> tuple[Any, Any | None]:
+        """Return some rows of a column that `has_texts`, without decoding a dictionary. Raises: NeedsRows.
+
+        The result is a plain array of texts, and an array of each row's index in it; or None if each row has its own.
+        """
         column = self._cached_column(name)
-        if isinstance(column, pa.DictionaryArray) and not column.dictionary.null_count:  # it need not be decoded
-            return null_mask(plain_array(column.indices, places))
-        return null_mask(self.array(name, places))
+        if isinstance(column, pa.DictionaryArray) and not column.dictionary.null_count:
+            return plain_array(column.dictionary), plain_array(column.indices, places)
+        return self.array(name, places), None
 
     def _make_vector(self, name: str) -> Vector:
         vector = vector_of(name, self._existing_column(name), self.known_labels)

@@ -88,3 +88,26 @@ def test_a_window_over_the_routes_of_a_table_has_the_sums_and_late_items_of_a_li
     results, late = outcome(pa.Table.from_pylist(rows))
     assert late == [row for row in rows[700::701] if row["n"]]
     assert (results, late) == outcome(rows)
+
+
+@pytest.mark.parametrize("form", ["plain", "large", "dictionary", "huge dictionary"])
+@pytest.mark.parametrize(
+    ("condition", "holds"),
+    [
+        (sw.col("user") == "ü7", lambda user: user == "ü7"),
+        (sw.col("user") != "", lambda user: user not in ("", None)),
+        (~sw.col("user").is_in(["ü7", "", "nobody"]), lambda user: user not in ("ü7", "", None)),
+        (sw.col("user") == "2024-03-01T00:00:00", lambda user: user == "2024-03-01 00:00:00"),
+        (sw.col("user").is_null(), lambda user: user is None),
+    ],
+)
+def test_many_different_texts_are_compared_as_python_does(form, condition, holds):
+    users = Random(1).choices([None, "", "2024-03-01 00:00:00", *(f"ü{n}" for n in range(500))], k=20_000)
+    unused = [str(n) for n in range(100_000 * (form == "huge dictionary"))]
+    column = pa.array(unused + users, pa.large_string() if form == "large" else pa.string())
+    column = (column.dictionary_encode() if "dictionary" in form else column)[len(unused) :]
+    rows = sw.Replay("rows", pa.table({"n": range(len(users)), "user": column}))
+    kept = rows >> sw.Filter("some", sw.col("n") % 3 > 0) >> sw.Filter("kept", condition)
+    run = sw.Graph("users", kept >> sw.Collect("out")).run_to_end()
+    assert sorted(row["n"] for row in run["out"].items) == [n for n, user in enumerate(users) if n % 3 and holds(user)]
+    assert run.status().node("kept").on_columns

@@ -5,9 +5,11 @@ from __future__ import annotations
 import operator
 from datetime import date, datetime, time
 from functools import partial
+from typing import Any
 
 import numpy as np
 
+from streamweave_lab.columns.arrays import array_of_labels
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import missing_in_any, of_inputs, values_of
 from streamweave_lab.columns.operations.distinct import (
@@ -20,13 +22,19 @@ from streamweave_lab.columns.vector import (
     Array,
     Vector,
     check_exact,
+    null_mask,
+    vector_of,
 )
 from streamweave_lab.graph.fields import on_rows
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import is_condition, of_two_values
 from streamweave_lab.graph.items.event_time import from_iso
-from streamweave_lab.graph.values.comparing import truth_of
+from streamweave_lab.graph.values.comparing import is_order, truth_of
 from streamweave_lab.graph.values.equality import float32_of
+from streamweave_lab.graph.values.kinds import time_in
+
+_FEW_TEXTS = 100
+"""Python goes through so many texts for each batch at little cost."""
 
 
 def condition(expression: Expression, columns: Columns) -> Vector:
@@ -36,18 +44,55 @@ def condition(expression: Expression, columns: Columns) -> Vector:
     return Vector("bool", truth if vector.missing is None else truth & ~vector.missing)
 
 
-@of_inputs
-def comparison(expression: Expression, left: Vector, right: Vector) -> Vector:
+def comparison(expression: Expression, columns: Columns) -> Vector:
     """Return `<`, `==` and the like."""
+    left, right = expression.operands
+    compare = expression._operation.python
+    constant = right.operands[0] if right._is_constant else None
+    # A text that shows a time also equals the other spellings of that time.
+    is_word = type(constant) is str and time_in(constant) is None
+    if is_word and not is_order(compare) and (found := _among_texts(left, [str(constant)], columns)):
+        return found if compare is operator.eq else found._replace(values=~found.values)
+    return _comparison_of_vectors(expression, columns)
+
+
+@of_inputs
+def _comparison_of_vectors(expression: Expression, left: Vector, right: Vector) -> Vector:
     return Vector("bool", _compare(expression, left, right), missing_in_any(left, right))
+
+
+def _coded_texts(operand: Expression, columns: Columns) -> tuple[Any, Any | None] | None:
+    """Return `Block.coded_texts` if Arrow holds the operand. Labels for many texts would cost far more than a test."""
+    if operand._is_field and operand._meaning is None and columns.block.has_texts(operand.operands[0]):
+        return columns.block.coded_texts(operand.operands[0], columns.places)
+    return None
+
+
+def _among_texts(operand: Expression, choices: list[str], columns: Columns) -> Vector | None:
+    """Return which values are among some texts; None if labels should be compared instead."""
+    coded = _coded_texts(operand, columns)
+    if coded is None or len(coded[0]) <= _FEW_TEXTS:
+        return None
+    import pyarrow.compute as pc  # it is slow to import
+
+    texts, codes = coded
+    if codes is not None and len(texts) > 4 * len(codes):  # decoding these few rows is cheaper
+        texts, codes = texts.take(codes), None
+    wanted = array_of_labels(repr(operand), choices)
+    found = pc.equal(texts, wanted[0]) if len(wanted) == 1 else pc.is_in(texts, wanted)
+    values = vector_of("the result", found).values
+    if codes is None:
+        return Vector("bool", values, null_mask(texts) if texts.null_count else None)
+    rows = vector_of("the codes", codes)
+    return Vector("bool", values.take(rows.values), rows.missing)
 
 
 def is_null(expression: Expression, columns: Columns) -> Vector:
     """Return which values are missing."""
     (operand,) = expression.operands
-    if operand._is_field and operand._meaning is None and columns.block.has_texts(operand.operands[0]):
-        # Labels for many different texts would cost far more than the test.
-        return Vector("bool", columns.block.missing_texts(operand.operands[0], columns.places))
+    if coded := _coded_texts(operand, columns):
+        texts, codes = coded
+        return Vector("bool", null_mask(texts if codes is None else codes))
     missing = values_of(operand, columns).missing
     return Vector("bool", np.zeros(len(columns), bool) if missing is None else missing)
 
@@ -59,9 +104,17 @@ def opposite(expression: Expression, vector: Vector) -> Vector:
     return Vector("bool", values, vector.missing)
 
 
-@of_inputs
-def membership(expression: Expression, vector: Vector, *_setting: Vector) -> Vector:
+def membership(expression: Expression, columns: Columns) -> Vector:
     """Return `is_in`."""
+    choices = expression._choices
+    are_few_texts = len(choices) <= _FEW_TEXTS and set(map(type, choices)) == {str}
+    if are_few_texts and (found := _among_texts(expression.operands[0], list(choices), columns)):
+        return found
+    return _membership_of_vector(expression, columns)
+
+
+@of_inputs
+def _membership_of_vector(expression: Expression, vector: Vector, *_setting: Vector) -> Vector:
     return Vector("bool", truth_of_each(on_rows.membership(expression), vector), vector.missing)
 
 
