@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import replace
 from datetime import date, time, timedelta
 from enum import Enum
 from inspect import iscoroutinefunction
@@ -162,10 +161,6 @@ class Search:
 
     def shown(self, item: Any) -> str:
         """Return the text of an item for the Status."""
-        # Most `redact` functions are written for rows, and pass a refused one on whole.
-        if self._redacts and type(item) is Failure and type(refused := self._redacted(item)) is Failure:
-            row = replace(self._texts, redact=lambda _, row: row).item(self._port, refused.item, _LONGEST_ITEM)
-            return f"{row}, refused with {self._texts.error(item.error)}"
         return self._texts.item(self._port, item, _LONGEST_ITEM)
 
     def _redacted(self, item: Any) -> Any:

@@ -13,7 +13,8 @@ from pydantic import BaseModel
 
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events.item_cells import ItemCell, cells_of
-from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item, redact_traceback, show_item
+from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_row, redact_traceback, show_item
 from streamweave_lab.showing import LONGEST, cut_to, show_briefly, show_text
 from streamweave_lab.tracebacks.own_line import end_of
 
@@ -56,7 +57,13 @@ class ItemTexts:
         return end_of(self.secrets.hide(redact_traceback(self.redact, error)), _MAX_TRACEBACK_CHARACTERS)
 
     def _redacted(self, port: str, item: Any) -> Any:
-        return item if self.redact is show_item else redact_item(self.redact, port, item)
+        if self.redact is show_item:
+            return item
+        shown = redact_row(self.redact, port, item)
+        if type(shown) is not Failure:
+            return shown
+        # The error may quote what was hidden in the item.
+        return f"{self._text(shown.item, LONGEST)}, refused by {shown.node} with {self.error(shown.error)}"
 
     def _text(self, shown: Any, limit: int) -> str:
         draft_limit = limit + LONGEST_SECRET if self.secrets.any else limit  # `any`: there are secrets

@@ -15,7 +15,7 @@ from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.questions.budget import Budget
 from streamweave_lab.engine.questions.peek import FORGET_SECONDS, MAX_READERS, TIME_SHARE, Peek, Peeked, Reader
-from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.testing.loop import run_virtual
 
@@ -229,3 +229,10 @@ def test_cells_have_only_what_redact_returns():
 
 def test_the_answer_of_a_server_that_sends_no_cells_is_read():
     assert TypeAdapter(Peeked).validate_python({"items": [{"text": "7", "time": None}]}).items[0].cells == ()
+
+
+def test_a_refused_item_is_redacted_by_a_function_that_was_written_for_rows():
+    texts = ItemTexts(lambda _, row: row | {"card": "*"} if isinstance(row, dict) else row, Secrets())
+    refused = Failure("parse", {"card": "x4111"}, ValueError("x4111"))
+    assert "4111" not in repr(texts.row("parse.error", refused, 200))
+    assert texts.item("parse.error", refused).startswith("{'card': '*'}, refused by parse with ValueError(")
