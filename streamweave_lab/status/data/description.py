@@ -73,7 +73,8 @@ class FieldDescription:
     def range(self) -> str:
         """The least and the greatest value in words."""
         ends = dict.fromkeys(end for end in (self.min, self.max) if end is not None)
-        return " to ".join(cut_to(end, _PRINTED_CHARACTERS) if isinstance(end, str) else figure(end) for end in ends)
+        words = (cut_to(end, _PRINTED_CHARACTERS) if isinstance(end, str) else figure(end) for end in ends)
+        return " to ".join(map(repr, words) if next(iter(self.types), "") == "str" else words)
 
 
 @dataclass(frozen=True, repr=False)
