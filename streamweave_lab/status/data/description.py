@@ -74,7 +74,8 @@ class FieldDescription:
         """The least and the greatest value in words."""
         ends = dict.fromkeys(end for end in (self.min, self.max) if end is not None)
         words = (cut_to(end, _PRINTED_CHARACTERS) if isinstance(end, str) else figure(end) for end in ends)
-        return " to ".join(map(repr, words) if next(iter(self.types), "") == "str" else words)
+        quote = "'" if next(iter(self.types), "") == "str" else ""
+        return " to ".join(quote + word + quote for word in words)
 
 
 @dataclass(frozen=True, repr=False)

@@ -150,7 +150,7 @@ class Unreadable:
         ([date(2024, 3, 1), date(2023, 1, 1)], "date", "2023-01-01 to 2024-03-01", 2),
         ([timedelta(hours=9), timedelta(hours=10)], "timedelta", "9:00:00 to 10:00:00", 2),
         ([[0] * 9, [0] * 10], "list", "9 elements to 10 elements", 2),
-        (["<b>\n", "\ud800"], "str", r"<b>  to \ud800", 2),
+        (["<b>\n", "\ud800"], "str", r"'<b> ' to '\ud800'", 2),
         ([Unreadable()], "Unreadable", None, 1),
     ],
 )
