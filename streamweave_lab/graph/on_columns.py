@@ -32,7 +32,7 @@ class Wanted(NamedTuple):
     only: frozenset[str] | None = None
     """If set, nobody can see any other column, so the source need not read it."""
     tested: frozenset[str] = frozenset()
-    """Those of `fields` that are only tested for missing values, which is cheap whatever they hold."""
+    """Those of `fields` that are only tested for missing values or a few texts, which is cheap whatever they hold."""
 
 
 class InColumns:

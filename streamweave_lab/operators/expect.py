@@ -24,6 +24,7 @@ from streamweave_lab.graph.items.stopping import with_times
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.on_columns import NeedsRows, TakesColumns, items_at
 from streamweave_lab.graph.operations.operand_uses import uses_of_inputs
+from streamweave_lab.graph.operations.text_tests import sought_texts
 from streamweave_lab.graph.port import In, Out, Passage, T
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.graph.values.shares import allowance, shortfall_text
@@ -263,7 +264,9 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
 
 
 def _fields_with_values(expression: Expression, use: Use = Use.TRUTH) -> set[str]:
-    """Return the fields of which an expression needs more than whether they are missing."""
+    """Return the fields of which an expression needs more than whether they are missing, or equal some texts."""
+    if sought_texts(expression):
+        return set()
     if expression._is_field:
         return set() if use is Use.TESTS_MISSING else {*expression.fields}
     return {name for part in uses_of_inputs(expression, Use.VALUE) for name in _fields_with_values(*part)}

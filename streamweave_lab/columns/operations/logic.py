@@ -29,12 +29,9 @@ from streamweave_lab.graph.fields import on_rows
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import is_condition, of_two_values
 from streamweave_lab.graph.items.event_time import from_iso
-from streamweave_lab.graph.values.comparing import is_order, truth_of
+from streamweave_lab.graph.operations.text_tests import FEW_TEXTS, sought_texts
+from streamweave_lab.graph.values.comparing import truth_of
 from streamweave_lab.graph.values.equality import float32_of
-from streamweave_lab.graph.values.kinds import time_in
-
-_FEW_TEXTS = 100
-"""Python goes through so many texts for each batch at little cost."""
 
 
 def condition(expression: Expression, columns: Columns) -> Vector:
@@ -46,13 +43,8 @@ def condition(expression: Expression, columns: Columns) -> Vector:
 
 def comparison(expression: Expression, columns: Columns) -> Vector:
     """Return `<`, `==` and the like."""
-    left, right = expression.operands
-    compare = expression._operation.python
-    constant = right.operands[0] if right._is_constant else None
-    # A text that shows a time also equals the other spellings of that time.
-    is_word = type(constant) is str and time_in(constant) is None
-    if is_word and not is_order(compare) and (found := _among_texts(left, [str(constant)], columns)):
-        return found if compare is operator.eq else found._replace(values=~found.values)
+    if found := _among_texts(expression, columns):
+        return found if expression._operation.python is operator.eq else found._replace(values=~found.values)
     return _comparison_of_vectors(expression, columns)
 
 
@@ -68,10 +60,11 @@ def _coded_texts(operand: Expression, columns: Columns) -> tuple[Any, Any | None
     return None
 
 
-def _among_texts(operand: Expression, choices: list[str], columns: Columns) -> Vector | None:
-    """Return which values are among some texts; None if labels should be compared instead."""
-    coded = _coded_texts(operand, columns)
-    if coded is None or len(coded[0]) <= _FEW_TEXTS:
+def _among_texts(expression: Expression, columns: Columns) -> Vector | None:
+    """Return which rows have one of the `sought_texts`; None if labels should be compared instead."""
+    operand, choices = expression.operands[0], sought_texts(expression)
+    coded = _coded_texts(operand, columns) if choices else None
+    if coded is None or len(coded[0]) <= FEW_TEXTS:
         return None
     import pyarrow.compute as pc  # it is slow to import
 
@@ -106,11 +99,7 @@ def opposite(expression: Expression, vector: Vector) -> Vector:
 
 def membership(expression: Expression, columns: Columns) -> Vector:
     """Return `is_in`."""
-    choices = expression._choices
-    are_few_texts = len(choices) <= _FEW_TEXTS and set(map(type, choices)) == {str}
-    if are_few_texts and (found := _among_texts(expression.operands[0], list(choices), columns)):
-        return found
-    return _membership_of_vector(expression, columns)
+    return _among_texts(expression, columns) or _membership_of_vector(expression, columns)
 
 
 @of_inputs
