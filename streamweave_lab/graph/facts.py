@@ -285,3 +285,9 @@ def _is_built_in(module: str) -> bool:
 
 def _is_code(member: object) -> bool:
     return callable(member) or isinstance(member, property | classmethod | partialmethod | singledispatchmethod)
+
+
+def declared_traits(facts: Facts, node: Node) -> tuple[str, ...]:
+    """Return the words for `NodeStatus.traits`."""
+    derived = {"holds by clock": facts.waits_for == "clock", "has keys": keys_by_input(node)}
+    return (*facts.traits, *(trait for trait, applies in derived.items() if applies))

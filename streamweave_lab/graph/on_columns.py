@@ -91,7 +91,7 @@ class TakesColumns(OnColumns):
         return "it has a function instead of sw.col" if facts.functions else fields
 
     def _fields_tested(self) -> frozenset[str]:
-        """Return those of the needed fields that it is known to test only for missing values."""
+        """Return those of the needed fields that it is known to test only for missing values or a few texts."""
         return frozenset()
 
     def _take_columns(self, columns: Any, times: Any) -> None:

@@ -23,7 +23,7 @@ from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.diagnosis import Diagnosis, Estimates, diagnose
 from streamweave_lab.engine.readings.read_in_flight import workloads
 from streamweave_lab.engine.readings.read_losses import read_earlier_losses, read_losses
-from streamweave_lab.engine.readings.read_nodes import NodeReader, declared_counts, declared_traits
+from streamweave_lab.engine.readings.read_nodes import NodeReader, declared_counts
 from streamweave_lab.engine.readings.read_signals import read_signals
 from streamweave_lab.engine.readings.read_splits import read_splits
 from streamweave_lab.engine.readings.readiness import why_not_ready
@@ -31,6 +31,7 @@ from streamweave_lab.engine.readings.summary import Summary
 from streamweave_lab.engine.readings.unvalidated import document
 from streamweave_lab.engine.reconfigure.fitting import tunable_arguments
 from streamweave_lab.engine.replacing.notebook_edits import nodes_with_old_code
+from streamweave_lab.graph.facts import declared_traits
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.masking.hiding import hide_in_values

@@ -26,8 +26,7 @@ from streamweave_lab.engine.readings.summary import Summary
 from streamweave_lab.engine.readings.unvalidated import document
 from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
 from streamweave_lab.errors import user_failure
-from streamweave_lab.graph.facts import Facts, keys_by_input
-from streamweave_lab.graph.node import Node, Sink, role_of
+from streamweave_lab.graph.node import Sink, role_of
 from streamweave_lab.graph.quiet import quiet_limit
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.supervision import guarantee_under
@@ -219,12 +218,6 @@ def _items_held(runner: NodeRunner) -> int:
         return runner.holds
     except user_failure():
         return read_count(runner.node, "holds") or 0
-
-
-def declared_traits(facts: Facts, node: Node) -> tuple[str, ...]:
-    """Return the words for `NodeStatus.traits`."""
-    derived = {"holds by clock": facts.waits_for == "clock", "has keys": keys_by_input(node)}
-    return (*facts.traits, *(trait for trait, applies in derived.items() if applies))
 
 
 def _quiet_limit(runner: NodeRunner, run: Execution) -> float | None:

@@ -16,6 +16,7 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar
 
+from streamweave_lab.graph.facts import declared_traits, facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, role_of
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
@@ -276,7 +277,8 @@ def _combine_node(
         items_in=sum_counts([dict.fromkeys(node.inputs, 0), *(each.items_in for each in parts)]),
         items_out=sum_counts([dict.fromkeys(node.outputs, 0), *(each.items_out for each in parts)]),
         guarantee=next((each.guarantee for each in parts), None),
-        traits=next((each.traits for each in parts), ()),
+        # A console chooses its tabs before any shard has answered.
+        traits=parts[0].traits if parts else declared_traits(facts_of(node), node),
         supervision=next((each.supervision for each in parts), None),
         dropped_by=sum_counts(each.dropped_by for each in parts),
         unfinished=sum(each.unfinished for each in parts),

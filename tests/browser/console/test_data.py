@@ -67,3 +67,16 @@ def test_the_tab_data_describes_lists_compares_and_writes_rules(lab):
     picture("changed")
     drawer.get_by_role("button", name="Stop comparing").click()
     expect(drawer.locator("[data-changed]")).to_have_count(0)
+
+
+def test_a_console_that_is_shown_before_its_workers_have_started_has_the_tabs_rules_and_hot_keys(lab):
+    checks = 'sw.Expect("checks", priced=sw.col("price") > 0)'
+    cell = CELL.replace("orders >>", f"orders >> {checks} >>").replace("start()", "start(workers=2)")
+    book = lab.open([cell.replace("itertools.count()", "range(10**6)"), "await run.stop()"], height=1500)
+    book.run(0)
+    console = live(book)
+    for node, tab, text in (("checks", "Rules", "priced"), ("totals", "Hot keys", r"shard \d")):
+        console.locator(f".sw-drawing [data-name='{node}']").press("Enter")
+        console.get_by_role("tab", name=tab).click()
+        console.locator(".sw-drawer").get_by_text(re.compile(text)).filter(visible=True).first.wait_for()
+    book.run(1)
