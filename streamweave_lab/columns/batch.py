@@ -83,6 +83,13 @@ class Block:
         kind = getattr(self._cached_column(name), "type", None)
         return getattr(kind, "value_type", kind) in (pa.string(), pa.large_string(), pa.string_view())
 
+    def has_more_texts(self, name: str, than: int) -> bool:
+        """Return whether the dictionary or the first rows of a column have more different texts. Raises: NeedsRows."""
+        if not self.has_texts(name):
+            return False
+        column = self._existing_column(name)
+        return len(column.dictionary if isinstance(column, pa.DictionaryArray) else column[: 2 * than].unique()) > than
+
     def coded_texts(self, name: str, places: slice | Array) -> tuple[Any, Any | None]:
         """Return some rows of a column that `has_texts`, without decoding a dictionary. Raises: NeedsRows.
 

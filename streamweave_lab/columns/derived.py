@@ -80,6 +80,17 @@ class DerivedBlock(Block):
         field = _field(self.fields, name)
         return field.columns.block.has_texts(field.name)
 
+    def has_more_texts(self, name: str, than: int) -> bool:
+        """Return whether the dictionary or the first rows of a column have more different texts. Raises: NeedsRows."""
+        field = _field(self.fields, name)
+        return field.columns.block.has_more_texts(field.name, than)
+
+    def coded_texts(self, name: str, places: slice | Array) -> tuple[Any, Any | None]:
+        """Return some rows of a column that `has_texts`, without decoding a dictionary. Raises: NeedsRows."""
+        field = _field(self.fields, name)
+        rows = field.columns.at(places)
+        return rows.block.coded_texts(field.name, rows.places)
+
     def _make_vector(self, name: str) -> Vector:
         field = _field(self.fields, name)
         return field.columns.vector(field.name)

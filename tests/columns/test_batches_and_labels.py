@@ -90,7 +90,7 @@ def test_a_window_over_the_routes_of_a_table_has_the_sums_and_late_items_of_a_li
     assert (results, late) == outcome(rows)
 
 
-@pytest.mark.parametrize("form", ["plain", "large", "dictionary", "huge dictionary"])
+@pytest.mark.parametrize("form", ["plain", "large", "view", "dictionary", "huge dictionary"])
 @pytest.mark.parametrize(
     ("condition", "holds"),
     [
@@ -104,10 +104,11 @@ def test_a_window_over_the_routes_of_a_table_has_the_sums_and_late_items_of_a_li
 def test_many_different_texts_are_compared_as_python_does(form, condition, holds):
     users = Random(1).choices([None, "", "2024-03-01 00:00:00", *(f"ü{n}" for n in range(500))], k=20_000)
     unused = [str(n) for n in range(100_000 * (form == "huge dictionary"))]
-    column = pa.array(unused + users, pa.large_string() if form == "large" else pa.string())
+    column = pa.array(unused + users, {"large": pa.large_string(), "view": pa.string_view()}.get(form))
     column = (column.dictionary_encode() if "dictionary" in form else column)[len(unused) :]
     rows = sw.Replay("rows", pa.table({"n": range(len(users)), "user": column}))
-    kept = rows >> sw.Filter("some", sw.col("n") % 3 > 0) >> sw.Filter("kept", condition)
+    kept = rows >> sw.Filter("some", sw.col("n") % 3 > 0) >> sw.Assign("more", m=sw.col("n") + 1)
+    kept >>= sw.Filter("kept", condition)
     run = sw.Graph("users", kept >> sw.Collect("out")).run_to_end()
     assert sorted(row["n"] for row in run["out"].items) == [n for n, user in enumerate(users) if n % 3 and holds(user)]
     assert run.status().node("kept").on_columns

@@ -63,8 +63,10 @@ def _coded_texts(operand: Expression, columns: Columns) -> tuple[Any, Any | None
 def _among_texts(expression: Expression, columns: Columns) -> Vector | None:
     """Return which rows have one of the `sought_texts`; None if labels should be compared instead."""
     operand, choices = expression.operands[0], sought_texts(expression)
-    coded = _coded_texts(operand, columns) if choices else None
-    if coded is None or len(coded[0]) <= FEW_TEXTS:
+    # The labels of a few texts are cheap, and later nodes reuse them.
+    if not choices or not columns.block.has_more_texts(operand.operands[0], FEW_TEXTS):
+        return None
+    if (coded := _coded_texts(operand, columns)) is None:
         return None
     import pyarrow.compute as pc  # it is slow to import
 
