@@ -289,9 +289,10 @@ def test_the_sink_greets_sends_each_item_and_ignores_answers(sockets):
 
 
 def test_on_shards_each_item_is_sent_once(sockets):
-    server = sockets()
+    handshakes = []  # the run can end before the server's handler has noted its connection
+    server = sockets(process_request=lambda _, request: handshakes.append(request))
     sw.Graph("g", to_socket([b"%d" % n for n in range(30)], server.address, format="bytes")).run_to_end(shards=2)
-    assert sorted(heard(server, len(server.connections)), key=int) == [b"%d" % n for n in range(30)]
+    assert sorted(heard(server, len(handshakes)), key=int) == [b"%d" % n for n in range(30)]
 
 
 def test_a_resume_after_a_crash_sends_nothing_twice(sockets, tmp_path):
