@@ -95,6 +95,7 @@ PACKAGE = "streamweave_lab.cli.commands"
 
 COMMANDS = {
     "quickstart": Entry(f"{PACKAGE}.quickstart:quickstart", "Open JupyterLab on the quickstart notebook."),
+    "course": Entry(f"{PACKAGE}.course:course", "Hand out the lessons, and check the students' solutions."),
     "run": Entry(f"{PACKAGE}.run:run", "Run a graph in this terminal, or as a service."),
     "validate": Entry(f"{PACKAGE}.validate:validate", "Check a graph, its configuration and its surroundings."),
     "draw": Entry(f"{PACKAGE}.draw:draw", "Draw a graph as text, Mermaid or SVG."),
