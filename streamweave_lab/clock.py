@@ -11,6 +11,8 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Protocol
 
+from streamweave_lab.platforms import thread_time
+
 UTC_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 """The instant from which wall times and event times are counted."""
 NAIVE_EPOCH = datetime(1970, 1, 1)
@@ -39,7 +41,7 @@ class SystemClock:
     wall = staticmethod(time.time)
     used = staticmethod(time.process_time)
     """Returns the processor time that this process has used in all its threads, in seconds."""
-    used_by_thread = staticmethod(time.thread_time)
+    used_by_thread = staticmethod(thread_time)
     """Returns the processor time that the calling thread has used, in seconds."""
 
 

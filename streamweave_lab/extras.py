@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 from streamweave_lab.errors import MissingExtraError
+from streamweave_lab.platforms import refuse_in_browser
 from streamweave_lab.showing import show_error
 
 MODULES: dict[str, tuple[str, ...]] = {
@@ -57,6 +58,7 @@ def needing(feature: str, extra: str) -> Iterator[None]:
         # The missing module may be a parent of a listed one: "paho" for "paho.mqtt". The dots keep names whole.
         missing = f"{error.name}."
         if any(f"{module}.".startswith(missing) for module in MODULES[extra]):
+            refuse_in_browser(feature, f"the package {error.name}")
             raise MissingExtraError(feature, extra) from error
         raise
 

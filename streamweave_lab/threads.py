@@ -6,8 +6,9 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import Context
-from threading import Thread
 from typing import Any, TypeVar
+
+from streamweave_lab.platforms.background import begin
 
 T = TypeVar("T")
 
@@ -28,6 +29,7 @@ def in_thread(call: Callable[[], T], name: str) -> Future[T]:
     """Begin a call in a new thread with this name. Return the future of its outcome, which cannot be cancelled.
 
     The thread is a daemon, so a call that hangs does not keep the process alive, as it would in a thread pool.
+    A browser has no threads, so there the call is made now.
     """
     future: Future[T] = Future()
     future.set_running_or_notify_cancel()
@@ -38,7 +40,7 @@ def in_thread(call: Callable[[], T], name: str) -> Future[T]:
         except KeyboardInterrupt as error:  # Ctrl-C reaches only the main thread, so the call has raised it itself
             future.set_exception(error)
 
-    Thread(target=work, name=name, daemon=True).start()
+    begin(work, name)
     return future
 
 

@@ -8,6 +8,7 @@ from concurrent.futures import Future
 from threading import Condition, Thread, get_ident
 from typing import Any, TypeVar
 
+from streamweave_lab.platforms.background import HAS_THREADS
 from streamweave_lab.threads import outcome_of
 
 T = TypeVar("T")
@@ -32,6 +33,8 @@ class OwnThread:
 
     def submit(self, call: Callable[[], T]) -> Future[T]:
         """Queue a call and return its future. This starts the thread if there is none, also after `release`."""
+        if not HAS_THREADS:
+            return outcome_of(call)
         future: Future[T] = Future()
         future.set_running_or_notify_cancel()  # so that nobody can cancel it
         with self._changed:

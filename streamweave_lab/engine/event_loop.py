@@ -10,7 +10,6 @@ A core returns *facts*, such as "all nodes have ended", and the scheduler passes
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, Protocol
@@ -205,12 +204,6 @@ def scheduler_of(loop: asyncio.AbstractEventLoop, clock: Clock = SYSTEM_CLOCK) -
         scheduler = Scheduler(loop, clock)
         install_scheduler(scheduler)
     return scheduler
-
-
-def in_kernel() -> bool:
-    """Return whether this process is a Jupyter kernel."""
-    kernel = sys.modules.get("ipykernel.kernelapp")
-    return kernel is not None and kernel.IPKernelApp.initialized()
 
 
 async def is_set_within(seconds: float | None, wakeup: asyncio.Event) -> bool:

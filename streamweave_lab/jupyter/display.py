@@ -11,7 +11,6 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 from weakref import WeakKeyDictionary
 
-from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.readings.read_losses import RUNS_WITH_CONSOLES
 from streamweave_lab.errors import MissingExtraError
@@ -19,6 +18,7 @@ from streamweave_lab.extras import needing, optional
 from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.jupyter.lab.pictures import MARK, WIDGET
 from streamweave_lab.jupyter.static_view import picture, static_view
+from streamweave_lab.platforms import in_kernel
 
 if TYPE_CHECKING:
     from collections.abc import Callable

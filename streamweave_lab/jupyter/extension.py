@@ -20,6 +20,7 @@ from streamweave_lab.extras import optional
 from streamweave_lab.graph.completion import add_completion, remove_completion
 from streamweave_lab.jupyter.lab.kernel import leave_pictures, listen
 from streamweave_lab.jupyter.magics import WeaveMagics, complete_here
+from streamweave_lab.platforms import HAS_SHUTDOWN
 from streamweave_lab.status.losses import losses_text
 
 _COMPLETION = "streamweave_lab.weave"
@@ -58,6 +59,8 @@ _HOOK_FLAG = "_streamweave_wraps"
 @optional("ending runs when the kernel shuts down")
 def hook_shutdown(kernel: Any, budget: float = BUDGET) -> None:
     """Make `kernel` end the runs of this process before it shuts down or restarts. Safe to call twice."""
+    if not HAS_SHUTDOWN:
+        return
     original = kernel.do_shutdown
     if getattr(original, _HOOK_FLAG, False):
         return
@@ -74,7 +77,7 @@ def hook_shutdown(kernel: Any, budget: float = BUDGET) -> None:
 
 def unhook_shutdown(kernel: Any) -> None:
     """Undo `hook_shutdown`."""
-    if getattr(kernel.do_shutdown, _HOOK_FLAG, False):
+    if HAS_SHUTDOWN and getattr(kernel.do_shutdown, _HOOK_FLAG, False):
         del kernel.do_shutdown  # the method of its class applies again
 
 

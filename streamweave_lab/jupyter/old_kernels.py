@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import cache
 from typing import Any
 
-from streamweave_lab.engine.event_loop import in_kernel
+from streamweave_lab.platforms import in_ipykernel
 
 _DELIVERS_DURING_AWAIT = (7, 4)
 """The first version that hands on the messages of widgets while a cell awaits."""
@@ -67,7 +67,7 @@ def _message_to_widget(session: Any, frames: list[Any]) -> dict[str, Any] | None
 
 def _old_kernel() -> Any:
     """Return the kernel of this process if its version is before 7.4, and otherwise None."""
-    if not in_kernel():
+    if not in_ipykernel():
         return None
     from ipykernel._version import version_info
     from ipykernel.kernelapp import IPKernelApp

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from streamweave_lab.platforms import refuse_in_browser
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from os import PathLike
@@ -32,6 +34,7 @@ def serve(
     verify: Duration,
 ) -> Server:
     """Serve the run's probes, metrics and verbs over HTTP."""
+    refuse_in_browser("serve()", "server sockets")
     from streamweave_lab.http.server import server
 
     return server.serve(

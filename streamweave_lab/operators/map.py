@@ -41,6 +41,7 @@ from streamweave_lab.graph.port import I_contra, O_co, T
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.function_base import C, Failed, FunctionNode
 from streamweave_lab.operators.map_process import Outcome, call_each
+from streamweave_lab.platforms import refuse_in_browser
 from streamweave_lab.showing import show, show_text
 
 # The loops below spell out `out.append(…)`, because CPython 3.11 calls a method of a list faster than a bound method
@@ -192,6 +193,7 @@ def _check_workers(node: object, f: Callable[..., Any], workers: int | None, on:
         raise GraphError(f'{node!r}: on must be "processes" or "threads", not {on!r}')
     if workers is None:
         return
+    refuse_in_browser(f"{node!r} with workers", "threads or processes", "leave `workers` out")
     if isinstance(workers, bool) or not isinstance(workers, int) or workers < 1:
         raise GraphError(f"{node!r}: workers must be a whole number of at least 1, not {show(workers)}")
     if on == "processes":

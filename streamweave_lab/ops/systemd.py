@@ -24,8 +24,8 @@ from weakref import WeakKeyDictionary
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.base_run import BaseRun
-from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.errors import ConfigError
+from streamweave_lab.platforms import in_kernel
 from streamweave_lab.showing import how_many, instant, printable_line
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import losses_text

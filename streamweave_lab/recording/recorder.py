@@ -18,10 +18,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from math import inf
-from threading import Event, Lock, Thread
+from threading import Lock
 
 from streamweave_lab.actor import SIGNAL_BY_ACTOR
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.platforms.background import Pauses, Wakeup, keep_working
 from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MOMENT, ROUTINE, Entry
 from streamweave_lab.recording.moments import history_of, shortened
 from streamweave_lab.recording.segments import thin_by_half
@@ -68,7 +69,7 @@ class Recorder:
         self.is_over = False
         self._may_write = False
         self._lock = Lock()
-        self._wake = Event()
+        self._wake = Wakeup()
         """Makes the thread sample now."""
         self._new_events: deque[EventStatus] = deque(maxlen=_MAX_NEW_EVENTS)
         self._latest_routine: dict[tuple[str, str | None], EventStatus] = {}
@@ -115,7 +116,7 @@ class Recorder:
             self.sample(is_urgent=True)
         if is_first:
             with suppress(RuntimeError):  # the system allows no more threads: the end is still recorded
-                Thread(target=self._run_thread, name="streamweave recorder", daemon=True).start()
+                keep_working(self._sample_until_over(), "streamweave recorder")
 
     def end(self) -> None:
         """Take the last sample, and stop the thread and the writer."""
@@ -170,11 +171,11 @@ class Recorder:
                     self._record_sample(status, is_urgent, pause)
         return True
 
-    def _run_thread(self) -> None:
+    def _sample_until_over(self) -> Pauses:
         pause = SAMPLE_SECONDS
         while True:
-            # `wait` returns True if the thread was woken before its time.
-            is_urgent = self._wake.wait(max(pause, BEHIND_SECONDS) if self._is_idle else pause)
+            yield self._wake, max(pause, BEHIND_SECONDS) if self._is_idle else pause
+            is_urgent = self._wake.is_set()
             self._wake.clear()
             began = SYSTEM_CLOCK.used_by_thread()
             if not self.sample(is_urgent=is_urgent, pause=pause):
@@ -184,7 +185,7 @@ class Recorder:
             pause = max(SAMPLE_SECONDS, usual_pause, cost / _LARGEST_SHARE)
             self._after_sample()
             if is_urgent:  # a storm of warnings must not make it sample all the time
-                Event().wait(min(SAMPLE_SECONDS, cost / _LARGEST_SHARE))  # a plain sleep
+                yield Wakeup(), min(SAMPLE_SECONDS, cost / _LARGEST_SHARE)  # a plain sleep
         if self.writer is not None:
             self.writer.close()
 

@@ -15,6 +15,8 @@ from pathlib import Path
 from threading import Event
 from typing import IO, Any
 
+from streamweave_lab.platforms import flock
+
 _PAUSE_SECONDS = 0.02
 _TRIES = 50
 """Virus scanners and other readers have a new file open for a moment, so a move waits up to a second for them."""
@@ -139,14 +141,10 @@ if sys.platform == "win32":
         return msvcrt.open_osfhandle(handle, os.O_RDONLY | os.O_NOINHERIT)
 
 else:
-    import fcntl
 
     def lock(descriptor: int, *, shared: bool = False, wait: bool = False) -> None:
         """Lock a file until it is closed. Raises: BlockingIOError if another has the lock, unless it may `wait`."""
-        operation = fcntl.LOCK_SH if shared else fcntl.LOCK_EX
-        if not wait:
-            operation |= fcntl.LOCK_NB
-        fcntl.flock(descriptor, operation)
+        flock(descriptor, shared=shared, wait=wait)
 
     def sync_folder(folder: Path) -> None:
         """Write a folder to the disk. Otherwise a new file in it may be missing after a power failure."""

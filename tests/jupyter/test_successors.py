@@ -67,7 +67,7 @@ class Views:
         await until(are_shown)
 
     def rest(self) -> bool:
-        return self.table.rests() and self.chart.chart._thread is None
+        return self.table.rests() and self.chart.chart._answering is None
 
     def _to_chart(self, message: dict[str, Any], buffers: Any = None) -> None:
         if message.get("stale"):

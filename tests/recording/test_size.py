@@ -77,7 +77,7 @@ def writes_of(monkeypatch, status_at, seconds):
     clock = VirtualClock()
     clock.used_by_thread = recorder.SYSTEM_CLOCK.used_by_thread  # the thread of an earlier test's run may still wake up
     monkeypatch.setattr(recorder, "SYSTEM_CLOCK", clock)
-    monkeypatch.setattr(Recorder, "_run_thread", lambda _: None)
+    monkeypatch.setattr(Recorder, "_sample_until_over", lambda _: iter(()))
     monkeypatch.setattr(recorder, "this_process", lambda: ProcessStatus("here:1", 1000, 0.0))
     looking = Recorder(lambda: status_at(int(clock.now())))
     looking.writer = writes = Writes()

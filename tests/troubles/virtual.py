@@ -39,7 +39,7 @@ def virtual_process(clock: VirtualClock) -> Iterator[None]:
         (outages.Outage, "failed", _failed_in_real_time),
         (message_source, "_ENDLESS_AFTER", inf),
         # The trial has the recorder sample, instead of its thread.
-        (Recorder, "_run_thread", lambda _: None),
+        (Recorder, "_sample_until_over", lambda _: iter(())),
         (VirtualRecording, "_is_worth_mentioning", lambda *_: True),
         # The memory is that of the world, and the disk has no limit.
         (read_limits, "virtual_processes", lambda state_bytes: (WORLD[-1].process(state_bytes),)),

@@ -25,12 +25,12 @@ from streamweave_lab.cli.service.last_resort import LastResort
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import files_of
 from streamweave_lab.engine.base_run import BaseRun
-from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.ops.logs.journal import for_journal
 from streamweave_lab.ops.systemd import notifier_of
+from streamweave_lab.platforms import in_kernel
 from streamweave_lab.status.shards.parts import stands_by
 
 Say = Callable[[str], None]

@@ -13,8 +13,8 @@ from contextlib import suppress
 from typing import Any
 
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.readings.node_counts import read_count
+from streamweave_lab.platforms import in_kernel
 from streamweave_lab.showing import how_many, printable
 from streamweave_lab.tracebacks.script_end import Script, ends_with_zero
 

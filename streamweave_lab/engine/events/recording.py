@@ -27,6 +27,7 @@ from pydantic import ByteSize, TypeAdapter
 
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.lifecycle import Lifecycle
+from streamweave_lab.platforms.background import HAS_THREADS
 from streamweave_lab.recording.entries import last_heartbeat
 from streamweave_lab.recording.reading import Record, RecordedRun, read_from_storage
 from streamweave_lab.recording.recorder import Recorder
@@ -104,7 +105,7 @@ class Recording:
 
         `has_lease()` says whether the run may write there now. `checkpoint_bytes()` is the size of its last checkpoint.
         """
-        self.store = store if limit else None
+        self.store = store if limit and HAS_THREADS else None  # the Writer is a thread
         self._target_in = lambda storage, graph: RecordTarget(storage, graph, limit, has_lease, checkpoint_bytes)
 
     def open(self) -> None:

@@ -15,11 +15,12 @@ from typing import TypeVar
 from weakref import ref
 
 from streamweave_lab.engine.base_run import BaseRun
-from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.readings.read_losses import has_no_viewer
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.extras import optional
+from streamweave_lab.platforms import in_kernel
+from streamweave_lab.platforms.background import call_after
 from streamweave_lab.showing import printable
 from streamweave_lab.tracebacks.debugger import running_shell
 
@@ -75,9 +76,7 @@ def _on_run_end(weak_run: ref[BaseRun]) -> None:
 def _print_soon(run: BaseRun) -> None:
     with _Notebook.lock:
         _Notebook.failed_runs.append(run)
-    timer = threading.Timer(_GRACE_SECONDS, _print_if_unseen, [run])  # a thread, because a cell may block the loop
-    timer.daemon = True
-    timer.start()
+    call_after(_GRACE_SECONDS, partial(_print_if_unseen, run))  # not on the loop, because a cell may block it
 
 
 def _print_if_unseen(run: BaseRun) -> None:

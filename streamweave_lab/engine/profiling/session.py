@@ -37,6 +37,7 @@ from streamweave_lab.engine.profiling.stacks import Owners, Spot, SpotTime, has_
 from streamweave_lab.engine.profiling.tracer import Tracer, is_traced, trace_this_thread
 from streamweave_lab.engine.profiling.waits import Waits
 from streamweave_lab.operators.map_process import call_each
+from streamweave_lab.platforms import refuse_in_browser
 from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
@@ -74,6 +75,7 @@ def works_in_processes(runner: NodeRunner) -> bool:
 
 async def measure(run: Execution, runner: NodeRunner, seconds: float) -> Measurement:
     """Profile the node that `runner` drives for `seconds`, or until it ends."""
+    refuse_in_browser("a profile", "threads and signals")
     # While the core has observers, it calls each node by itself: never fused with its neighbours, nor from their tasks.
     run.core.observers += 1
     try:

@@ -13,10 +13,10 @@ from collections.abc import Mapping
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.code_marks import nodes_with_new_code
 from streamweave_lab.engine.core.snapshots.unread import FAILED, waiting_items
-from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
+from streamweave_lab.platforms import in_kernel
 from streamweave_lab.showing import how_many, printable, some_of
 from streamweave_lab.status.document import EventStatus
 

@@ -34,7 +34,7 @@ from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, StoreWri
 from streamweave_lab.engine.core.columns.plan import Audience
 from streamweave_lab.engine.core.failures.memory_reserve import hold_reserve
 from streamweave_lab.engine.core.interfaces import Host
-from streamweave_lab.engine.event_loop import in_kernel, scheduler_of
+from streamweave_lab.engine.event_loop import scheduler_of
 from streamweave_lab.engine.events.recording import Recording, record_bytes
 from streamweave_lab.engine.events.unseen_failures import show_failure_if_unseen
 from streamweave_lab.engine.events.virtual_recording import VirtualRecording
@@ -55,6 +55,7 @@ from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.engine.timers import clock_of
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.platforms import in_kernel
 from streamweave_lab.state.outages import impatiently, is_locked_or_away, without_waiting
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.threads import outcome_of

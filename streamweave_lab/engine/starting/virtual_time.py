@@ -7,7 +7,6 @@ a run its timers without any loop, for all other graphs.
 from __future__ import annotations
 
 import asyncio
-import selectors
 import sys
 from collections.abc import Callable, Sized
 from heapq import heappop, heappush
@@ -17,12 +16,14 @@ from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.engine.starting.real_waits import RealWaits
+from streamweave_lab.platforms import refuse_in_browser
+from streamweave_lab.platforms.loops import Selector, SelectorLoop
 
 LONGEST_SLEEP = 0.2
 """Seconds. A sleeping loop misses Ctrl-C on Windows, and on any system if it came just before the sleep."""
 
 
-class VirtualLoop(asyncio.SelectorEventLoop):
+class VirtualLoop(SelectorLoop):
     """An asyncio loop whose `time()` is a VirtualClock. Instead of waiting it moves the clock.
 
     While a task waits for a socket, a thread or a process, the clock moves as fast as the real one.
@@ -60,7 +61,7 @@ def really_sleep_during(calls: Sized) -> None:
         loop._jumping.calls.append(calls)
 
 
-class _JumpingSelector(selectors.DefaultSelector):
+class _JumpingSelector(Selector):
     """Moves the clock when the loop would sleep."""
 
     def __init__(self, clock: VirtualClock, real_waits: RealWaits) -> None:
@@ -90,6 +91,7 @@ class _JumpingSelector(selectors.DefaultSelector):
             self._clock.move_to(SYSTEM_CLOCK.now() + self._ahead)
             return ready
         if timeout is None:
+            refuse_in_browser("waiting in run_to_end() for an outside answer", "threads", "use start() instead")
             return self._wait(inf)
         if timeout <= 0:
             return super().select(0)

@@ -10,7 +10,7 @@ from types import FrameType
 
 from IPython.display import display
 
-from streamweave_lab.engine.event_loop import in_kernel
+from streamweave_lab.platforms import in_kernel
 
 
 def show_if_discarded(widget: object, caller: FrameType | None) -> None:

@@ -19,11 +19,11 @@ from typing import Any
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.extras import optional
 from streamweave_lab.jupyter.lab import runs
 from streamweave_lab.jupyter.lab.channel import FOLDER, Listener, Message, write
+from streamweave_lab.platforms import in_ipykernel
 from streamweave_lab.showing import show_error
 
 _OPEN_SECONDS = 20.0
@@ -39,7 +39,7 @@ _DRAW: WeakKeyDictionary[Any, Callable[[Any], str]] = WeakKeyDictionary()
 @optional("JupyterLab's side panel")
 def listen() -> Listener | None:
     """Begin to answer, if this is a kernel whose server has the extension. Safe to call twice."""
-    if FOLDER not in os.environ or not in_kernel():  # the server sets this variable for its kernels
+    if FOLDER not in os.environ or not in_ipykernel():  # the server sets this variable for its kernels
         return None
     try:
         listener = Listener(Path(os.environ[FOLDER]), _answer)

@@ -9,9 +9,9 @@ from asyncio import AbstractEventLoop
 from collections.abc import Callable
 from concurrent.futures import Future
 from functools import partial
-from threading import Thread
 from typing import Any
 
+from streamweave_lab.platforms.background import begin
 from streamweave_lab.showing import show_error, show_text
 
 Result = tuple[dict[str, Any], list[bytes]]
@@ -30,7 +30,7 @@ def answer_in_thread(
             content, buffers = {"stage": "refused", "reason": show_error(error)}, []
         _call_on(loop, send, {"answer": request_id, "stage": "done", **content}, buffers)
 
-    Thread(target=answer, name="streamweave console", daemon=True).start()
+    begin(answer, "streamweave console")
 
 
 def when_done(future: Future[Any], loop: AbstractEventLoop | None, answer: Callable[[Future[Any]], None]) -> None:

@@ -11,14 +11,13 @@ The node's `Origin` has a weak reference to its run (`origin.run()`), and the ru
 from __future__ import annotations
 
 from dataclasses import dataclass
-from threading import Event, Lock, Thread
+from threading import Lock
 from typing import Any
 from weakref import ref
 
 import ipywidgets
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.errors import NotHereError, RemoteError, UnreachableError
 from streamweave_lab.graph.items.redaction import redact_error
 from streamweave_lab.jupyter.base_widget import BaseWidget
@@ -27,6 +26,8 @@ from streamweave_lab.jupyter.following import on_successor
 from streamweave_lab.jupyter.lab.kernel import add_widget
 from streamweave_lab.jupyter.lab.pictures import WIDGET
 from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, Origin, Tabular
+from streamweave_lab.platforms import in_kernel
+from streamweave_lab.platforms.background import Pauses, Wakeup, keep_working
 
 LEASE_SECONDS = 60.0
 """How long a view counts as visible after it last said so. A page that is closed says nothing."""
@@ -67,10 +68,10 @@ class SinkWidget(BaseWidget):
         """The run to switch to, until the thread does that."""
         self._views: dict[str, View] = {}
         self._lock = Lock()
-        """Protects `_views`, `_successor` and `_thread`."""
-        self._woken = Event()
+        """Protects `_views`, `_successor` and `_answering`."""
+        self._woken = Wakeup()
         """Ends the thread's pause early."""
-        self._thread: Thread | None = None
+        self._answering: Pauses | None = None
         super().__init__(**traits)
         self._metadata = keep_picture(self, type(self).picture)
         """The metadata of the cell's output, by which JupyterLab saves a picture of it; empty outside a kernel."""
@@ -186,11 +187,11 @@ class SinkWidget(BaseWidget):
         """End the thread's pause, or start the thread."""
         with self._lock:
             self._woken.set()
-            if self._thread is None:
-                self._thread = Thread(target=self._answer_views_until_idle, name=f"reader of {self._name}", daemon=True)
-                self._thread.start()
+            if self._answering is None:
+                self._answering = self._answer_views_until_idle()
+                keep_working(self._answering, f"reader of {self._name}")
 
-    def _answer_views_until_idle(self) -> None:
+    def _answer_views_until_idle(self) -> Pauses:
         """Answer the visible views again and again. After the end of the run, one answer is enough for each."""
         while True:
             self._take_successor()
@@ -205,11 +206,11 @@ class SinkWidget(BaseWidget):
                 self._views = {} if ended else dict(views)
                 must_read_last_rows = ended and self._keep_alive is not None
                 if not views and not must_read_last_rows:
-                    self._thread = None
+                    self._answering = None
                     return
             pause = self._answer(views, ended)
             if not ended:
-                self._woken.wait(pause)
+                yield self._woken, pause
 
 
 def _sink_widgets_in(widget: Any) -> list[SinkWidget]:

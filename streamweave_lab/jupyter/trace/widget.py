@@ -15,7 +15,6 @@ from typing import Any
 import bokeh
 import traitlets
 
-from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.tracing.trace import Trace
 from streamweave_lab.graph.items.gc_pacing import collecting_less_often
 from streamweave_lab.jupyter import assets
@@ -23,6 +22,7 @@ from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.lab.pictures import MARK, WIDGET
 from streamweave_lab.jupyter.trace.scene import AFTER, Scene, arrange
 from streamweave_lab.jupyter.trace.still import still_html
+from streamweave_lab.platforms import in_kernel
 
 _PAGE = """<!DOCTYPE html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>{title}</title>

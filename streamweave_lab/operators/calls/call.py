@@ -23,6 +23,8 @@ from streamweave_lab.operators.calls.attempts import Attempting, ErrorTypes, Wro
 from streamweave_lab.operators.calls.failures import status_of, transient
 from streamweave_lab.operators.calls.rate import Rate
 from streamweave_lab.operators.combining.holding import check_at_least_one
+from streamweave_lab.operators.function_base import is_async
+from streamweave_lab.platforms import refuse_in_browser
 from streamweave_lab.showing import how_many, show
 
 _NOT_ABOUT_ITEMS = (401, 402, 407, 429, 503, 529)
@@ -112,6 +114,8 @@ class Call(Step[I_contra, O_co], Attempting):
     ) -> None:
         super().__init__(name, timeout=timeout)
         self._set_function(f, config)
+        if not is_async(self._f):
+            refuse_in_browser(f"{self!r} with a plain function", "threads", "write the function with `async def`")
         self._set_concurrency(concurrency)
         self._set_attempts(attempts, delay, backoff, max_delay, errors)
         if batch is not None:

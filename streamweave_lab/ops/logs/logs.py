@@ -21,7 +21,6 @@ from typing import Self
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.events.event_log import observe_all
 from streamweave_lab.engine.registry import runs
 from streamweave_lab.errors import ConfigError
@@ -38,6 +37,7 @@ from streamweave_lab.ops.logs.settings import (
 )
 from streamweave_lab.ops.logs.sinks import Sink, Stream, open_sink
 from streamweave_lab.ops.logs.writer import ROOM, Writer
+from streamweave_lab.platforms import in_kernel
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import EventStatus
 

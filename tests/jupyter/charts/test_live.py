@@ -83,13 +83,13 @@ async def test_nothing_is_read_or_sent_while_nobody_looks() -> None:
     fed = Fed()
     page = Page(fed.run["t"].plot())
     await fed.give(1)
-    assert (page.chart._thread, page.said) == (None, [])
+    assert (page.chart._answering, page.said) == (None, [])
     page.see({"zoom": "near"})
     assert "problem" in page.said[0]
     page.see(ALL)
     await until(lambda: page.marks)
     page.see(None)
-    await until(lambda: page.chart._thread is None)
+    await until(lambda: page.chart._answering is None)
     await fed.give(2)
     assert len(page.marks) == 1
     assert "2 rows" in page.chart.picture()
@@ -102,10 +102,10 @@ async def test_a_chart_keeps_its_last_drawing_but_not_the_items_of_an_ended_run(
     page, kept = Page(run["t"].plot()), ref(run["t"])
     await run.done()
     del run
-    await until(lambda: page.chart._thread is None and gc.collect() >= 0 and kept() is None)
+    await until(lambda: page.chart._answering is None and gc.collect() >= 0 and kept() is None)
     assert page.chart._reading is None
     page.see(ALL)
-    await until(lambda: page.chart._thread is None)
+    await until(lambda: page.chart._answering is None)
     assert (page.series(), page.said[-1]["ended"]) == ({"value": [(1, 2), (2, 3)]}, True)
     page.chart.figure.title.text = "Later"
     assert page.said[-1] == {"stale": True}

@@ -33,7 +33,7 @@ class Page:
         return [row["cells"][-1] for row in self.got[-1]["page"]["rows"]] if self.got else []
 
     def rests(self) -> bool:
-        return self.widget._thread is None
+        return self.widget._answering is None
 
 
 def on_a_loop(test: Callable[..., Any]) -> Callable[..., None]:

@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from contextvars import ContextVar
 from functools import partial
-from threading import Timer
 from typing import Any
 
 from streamweave_lab.engine.core.failures.contained_exits import contain_exits, is_loop_ending
+from streamweave_lab.platforms.background import Timer, call_after
 from streamweave_lab.threads import soon_on
 
 CLEAN_UP_SECONDS = 5.0
@@ -140,10 +140,7 @@ class _CleanUp:
 
 def call_in_real_time(loop: asyncio.AbstractEventLoop, seconds: float, callback: Callable[[], object]) -> Timer:
     """Call back on a loop after so many real seconds. The timer is a thread, as the loop's clock may be virtual."""
-    timer = Timer(seconds, soon_on, (loop, callback))
-    timer.daemon = True
-    timer.start()
-    return timer
+    return call_after(seconds, partial(soon_on, loop, callback))
 
 
 def current_task() -> asyncio.Task[Any] | None:

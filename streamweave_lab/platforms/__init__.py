@@ -1,0 +1,56 @@
+"""The one place that knows what this Python can do.
+
+Python in a browser (Pyodide, which JupyterLite uses) has one thread, and no processes, sockets or file locks. Code that
+can do without them asks this package, or `threads.py`, for a substitute. Code that cannot raises NotInBrowserError.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+
+IN_BROWSER: bool = sys.platform == "emscripten"
+HAS_SHUTDOWN = not IN_BROWSER
+"""Whether a kernel is told before it ends."""
+
+thread_time = time.process_time if IN_BROWSER else time.thread_time
+
+
+class NotInBrowserError(RuntimeError):
+    """A feature needs threads, processes, sockets or a package, and Python in a browser lacks them."""
+
+    def _render_traceback_(self) -> list[str]:
+        """Have IPython show one line, because no line of the code is wrong."""
+        return [f"{type(self).__name__}: {self}"]
+
+
+def refuse_in_browser(feature: str, need: str, remedy: str = "run this in JupyterLab on a computer") -> None:
+    """Do nothing on a computer. Raises: NotInBrowserError in a browser."""
+    if IN_BROWSER:
+        raise NotInBrowserError(f"{feature} needs {need}, which Python in a browser does not have; {remedy}")
+
+
+def in_ipykernel() -> bool:
+    """Return whether this process is Jupyter's usual kernel, which has sockets and gets signals."""
+    kernel = sys.modules.get("ipykernel.kernelapp")
+    return kernel is not None and kernel.IPKernelApp.initialized()
+
+
+def in_kernel() -> bool:
+    """Return whether this process is a Jupyter kernel, on a computer or in a browser."""
+    return "pyodide_kernel" in sys.modules if IN_BROWSER else in_ipykernel()
+
+
+def flock(descriptor: int, *, shared: bool, wait: bool) -> None:
+    """Lock a file as POSIX does. In a browser, do nothing. Raises: BlockingIOError, unless it may `wait`."""
+    if sys.platform != "win32" and not IN_BROWSER:
+        import fcntl
+
+        operation = fcntl.LOCK_SH if shared else fcntl.LOCK_EX
+        fcntl.flock(descriptor, operation if wait else operation | fcntl.LOCK_NB)
+
+
+if IN_BROWSER:
+    from streamweave_lab.platforms.browser import prepare_pyodide
+
+    prepare_pyodide()
