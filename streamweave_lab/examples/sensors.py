@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from datetime import datetime, timedelta
 from random import Random
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.extras import needing
 
@@ -19,26 +19,31 @@ _FAULT = -999.0
 
 
 def sensor_readings() -> pd.DataFrame:
-    """Return a day of temperatures from three sensors, with the columns `at`, `sensor` and `temp`. It never changes.
-
-    Each sensor reports every 30 seconds, in UTC without a zone. The rows are in the order of their arrival, which
-    takes up to a minute. About 2 in 100 temperatures are missing, and 1 in 100 is -999, which stands for a fault.
+    """Return the `sensor_rows` as a DataFrame, with the columns `at`, `sensor` and `temp`. A missing value is NaN.
 
     Raises: MissingExtraError if pandas is not installed.
     """
     with needing("sensor_readings", "lab"):
         import pandas as pd
 
+    return pd.DataFrame(sensor_rows())
+
+
+def sensor_rows() -> list[dict[str, Any]]:
+    """Return a day of temperatures from three sensors, as dicts with `at`, `sensor` and `temp`. It never changes.
+
+    Each sensor reports every 30 seconds, in UTC without a zone. The rows are in the order of their arrival, which
+    takes up to a minute. About 2 in 100 temperatures are None, and 1 in 100 is -999, which stands for a fault.
+    """
     random = Random(3)  # noqa: S311 - made-up data, the same each time
     arrivals = []
     for second in range(0, 24 * 3600, 30):
         for sensor, temp in _temperatures(second / 3600).items():
             measured = round(random.gauss(temp, 0.4), 1)
-            [reported] = random.choices([measured, math.nan, _FAULT], weights=[97, 2, 1])
+            [reported] = random.choices([measured, None, _FAULT], weights=[97, 2, 1])
             arrives_at = second + random.uniform(0, 60)
             arrivals.append((arrives_at, _START + timedelta(seconds=second), sensor, reported))
-    rows = [(at, sensor, temp) for _arrives_at, at, sensor, temp in sorted(arrivals)]
-    return pd.DataFrame(rows, columns=["at", "sensor", "temp"])
+    return [{"at": at, "sensor": sensor, "temp": temp} for _arrives_at, at, sensor, temp in sorted(arrivals)]
 
 
 def _temperatures(hour: float) -> dict[str, float]:
