@@ -6,8 +6,8 @@ Each loop with runs in real time has one LoopMonitor, which works from two sides
 - A *watchdog* thread checks just as often whether the heartbeat is overdue. If so, it notes which node and which line
   of the user's code is running. The late heartbeat then blames what the watchdog has seen for longest.
 
-The watchdog can be held up too: by code that keeps the GIL, or because the whole process was paused. In a browser
-it shares the loop, so it sees nothing during a stall, and the heartbeat blames the node that ran longest.
+The watchdog can be held up too: by code that keeps the GIL, or because the whole process was paused. Then, and
+in a browser, which has no watchdog, the heartbeat blames the node that ran longest.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.event_loop import KERNEL_ITERATIONS_BETWEEN, HostedRun, scheduler_of
 from streamweave_lab.engine.profiling.sources import own_line_of
 from streamweave_lab.platforms import in_ipykernel, in_kernel
-from streamweave_lab.platforms.background import Pauses, Wakeup, keep_working
+from streamweave_lab.platforms.background import HAS_THREADS
 from streamweave_lab.status.document import LoopStatus
 
 T = TypeVar("T")
@@ -114,19 +114,20 @@ class LoopMonitor:
         self._runs: list[HostedRun] = []
         self._shutdown_hook: AsyncGenerator[None, None] | None = None
         self._timer: asyncio.TimerHandle | None = None
-        self._stop = Wakeup()
+        self._stop = threading.Event()
 
     def enter(self, run: HostedRun) -> None:
         """Begin to measure the loop for a run. Call this on that loop."""
         self._runs.append(run)
         if len(self._runs) > 1:
             return
-        self._stop = Wakeup()
+        self._stop = threading.Event()
         self._loop_thread_id = threading.get_ident()
         self.beat_at = SYSTEM_CLOCK.now()
         self._last_check = self._check_at_beat = _Check(self.beat_at, SYSTEM_CLOCK.used())
         self._timer = self.loop.call_later(BEAT_SECONDS, self._beat)
-        keep_working(self._watch(self._stop), "streamweave watchdog")
+        if HAS_THREADS:
+            threading.Thread(target=self._watch, args=(self._stop,), name="streamweave watchdog", daemon=True).start()
         if in_ipykernel():
             # In Jupyter, leave the kernel more of the loop, and let an interrupt end a node that blocks it.
             scheduler = scheduler_of(self.loop)
@@ -212,11 +213,9 @@ class LoopMonitor:
 
     # --- The watchdog, in its thread ---
 
-    def _watch(self, stop: Wakeup) -> Pauses:
-        yield stop, BEAT_SECONDS
-        while not stop.is_set():
+    def _watch(self, stop: threading.Event) -> None:
+        while not stop.wait(BEAT_SECONDS):
             self._check()
-            yield stop, BEAT_SECONDS
 
     def _check(self) -> None:
         """If the heartbeat is overdue, charge the time since the last check to whatever is running now."""

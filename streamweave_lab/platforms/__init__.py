@@ -6,6 +6,8 @@ can do without them asks this package, or `threads.py`, for a substitute. Code t
 
 from __future__ import annotations
 
+import errno
+import os
 import sys
 import time
 
@@ -39,6 +41,18 @@ def in_ipykernel() -> bool:
 def in_kernel() -> bool:
     """Return whether this process is a Jupyter kernel, on a computer or in a browser."""
     return "pyodide_kernel" in sys.modules if IN_BROWSER else in_ipykernel()
+
+
+def is_other_user(user_id: int) -> bool:
+    """Return whether this process acts as another user than that. Windows and browsers have no such ids."""
+    return sys.platform != "win32" and not IN_BROWSER and user_id != os.geteuid()
+
+
+def hard_link(file: os.PathLike[str], link: os.PathLike[str]) -> None:
+    """Give a file a second name. Raises: OSError, also where there are no links."""
+    if IN_BROWSER:
+        raise OSError(errno.EPERM, "a browser has no hard links")
+    os.link(file, link)
 
 
 def flock(descriptor: int, *, shared: bool, wait: bool) -> None:

@@ -10,6 +10,8 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from multiprocessing.context import BaseContext
+from multiprocessing.process import BaseProcess
 from typing import Any, TypeVarTuple
 
 from streamweave_lab.platforms import refuse_in_browser
@@ -22,6 +24,8 @@ PAGE_LOOP = asyncio.get_event_loop()
 _IMPOSSIBLE = (
     (threading.Thread, "start", "threads"),
     (subprocess.Popen, "__init__", "processes"),
+    (BaseProcess, "start", "processes"),
+    (BaseContext, "SimpleQueue", "processes"),  # a pool makes one before it starts a process
     (socket.socket, "bind", "server sockets"),
 )
 

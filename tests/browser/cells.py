@@ -120,3 +120,42 @@ def wait_for_more(book: Notebook, console: Locator, items: int) -> None:
     book.page.wait_for_function(
         "([note, items]) => Number(note.textContent.replace(/\\D/g, '')) > items", arg=[note, items], timeout=120_000
     )
+
+
+WIDGET = "application/vnd.jupyter.widget-view+json"
+
+
+def selector_for(text: str) -> str:
+    """Return what the page shows for a widget with this plain text."""
+    if text.startswith("run of") or " recorded run" in text:
+        return ".sw-console"
+    if text.startswith("Trace of"):
+        return ".sw-trace"
+    if "<chart of" in text:
+        return ".sw-chart"
+    return ".sw-sink:not(.sw-chart)"
+
+
+def is_warning(output: dict[str, object]) -> bool:
+    return output.get("name") == "stderr"
+
+
+def look_at_widgets(book: Notebook, widgets: list[tuple[int, str]], name: str, *, must_move: bool) -> list[str]:
+    """Wait until each widget is drawn in its cell, and keep a screenshot. Return the states of the consoles."""
+    states = []
+    for index, text in widgets:
+        book.show(index)
+        kind = selector_for(text)
+        shown = book.cell(index).locator(kind).first
+        shown.scroll_into_view_if_needed(timeout=120_000)
+        if kind in (".sw-chart", ".sw-trace"):
+            shown.locator("canvas").last.wait_for(timeout=120_000)  # a single series has no legend
+        elif kind != ".sw-console":
+            shown.locator("tbody tr").first.wait_for(timeout=120_000)
+        else:
+            shown.locator(".sw-node").first.wait_for()
+            states.append(shown.locator(".sw-pill").inner_text())
+            if must_move and "Ready" in states[-1]:
+                wait_for_more(book, shown, items_in(shown))
+        book.screenshot(f"{name}-{index}", of=book.cell(index).locator(".jp-OutputArea"))
+    return states

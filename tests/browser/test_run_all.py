@@ -5,27 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.browser.cells import items_in, wait_for_more
+from tests.browser.cells import WIDGET, is_warning, look_at_widgets
 from tests.browser.lab import REPOSITORY, Lab
 
 pytestmark = [pytest.mark.browser, pytest.mark.long]
-
-WIDGET = "application/vnd.jupyter.widget-view+json"
-
-
-def selector_for(text: str) -> str:
-    """Return what the page shows for a widget with this plain text."""
-    if text.startswith("run of") or " recorded run" in text:
-        return ".sw-console"
-    if text.startswith("Trace of"):
-        return ".sw-trace"
-    if "<chart of" in text:
-        return ".sw-chart"
-    return ".sw-sink:not(.sw-chart)"
-
-
-def is_warning(output: dict[str, object]) -> bool:
-    return output.get("name") == "stderr"
 
 
 @pytest.mark.parametrize("path", sorted(REPOSITORY.glob("notebooks/*/*.ipynb")), ids=lambda path: path.stem)
@@ -46,22 +29,7 @@ def test_run_all_leaves_a_console_which_is_live_in_a_lesson(lab: Lab, path: Path
         assert any("The cause was: refused items" in "".join(each.get("text", "")) for _, each in outputs)
     else:
         assert any(text.startswith("run of") for _, text in widgets)
-    states = []
-    for index, text in widgets:
-        book.show(index)
-        kind = selector_for(text)
-        shown = book.cell(index).locator(kind).first
-        shown.scroll_into_view_if_needed(timeout=120_000)
-        if kind in (".sw-chart", ".sw-trace"):
-            shown.locator("canvas").last.wait_for(timeout=120_000)  # a single series has no legend
-        elif kind != ".sw-console":
-            shown.locator("tbody tr").first.wait_for(timeout=120_000)
-        else:
-            shown.locator(".sw-node").first.wait_for()
-            states.append(shown.locator(".sw-pill").inner_text())
-            if path.parent.name == "teach" and "Ready" in states[-1]:
-                wait_for_more(book, shown, items_in(shown))
-        book.screenshot(f"run-all-{path.stem}-{index}", of=book.cell(index).locator(".jp-OutputArea"))
+    states = look_at_widgets(book, widgets, f"run-all-{path.stem}", must_move=path.parent.name == "teach")
     assert path.parent.name != "teach" or "Ready" in "".join(states)
     assert book.problems == []
     book.shut_down()

@@ -89,7 +89,7 @@ def owner_rules_for(node: Node | None) -> OwnerRules:
     PACKAGE is this package, and SCHEDULER the part of it and of asyncio that calls the nodes. An installed package is
     a LIBRARY, but counts as the USER's if the node's class or functions are from it.
     """
-    installed = [*site.getsitepackages(), site.getusersitepackages()]
+    installed = [folder for folder in (*site.getsitepackages(), site.getusersitepackages()) if folder]  # may be None
     installed += [folder for folder in sys.path if Path(folder).name in ("site-packages", "dist-packages")]
     library_folders = {sysconfig.get_path("stdlib"), str(Path(os.__file__).parent), *installed}
     node_packages = {module.partition(".")[0] for module in _modules_used_by(node, depth=3)}

@@ -13,7 +13,6 @@ import errno
 import os
 import re
 import shutil
-import sys
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from itertools import chain
@@ -23,6 +22,7 @@ from uuid import uuid4
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.extras import needing
+from streamweave_lab.platforms import is_other_user
 from streamweave_lab.state.system_files import as_private_as_folder, patiently, sync_file, sync_folder
 
 STALE = 3600.0
@@ -138,7 +138,7 @@ class LocalFiles:
     def folder_mode(self) -> int:
         """Return the permissions for a new folder: those of the checkpoints here, or else for the owner alone."""
         base = self.base.stat()
-        if sys.platform != "win32" and base.st_uid != os.geteuid() and not base.st_mode & 0o077:
+        if is_other_user(base.st_uid) and not base.st_mode & 0o077:
             return 0o755  # root adds to a service's store, whose user must read that; the base keeps all others out
         for marker in chain(self.base.glob("[0-9]*/COMMITTED"), self.base.glob("[0-9]*/shard_*/COMMITTED")):
             with suppress(FileNotFoundError):  # another process has pruned it

@@ -26,6 +26,7 @@ from uuid import uuid4
 from weakref import WeakSet, finalize
 
 from streamweave_lab.errors import StateError
+from streamweave_lab.platforms import hard_link
 from streamweave_lab.state.file_errors import DAMAGE_REMEDY, is_outage, store_error
 from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
 from streamweave_lab.state.manifest import checksum, newer_format_text
@@ -302,7 +303,7 @@ def _create_file(path: Path) -> None:
         with closing(sqlite3.connect(new, isolation_level=None)) as db:
             _create_tables(db)
         with suppress(FileExistsError):  # another process was faster
-            os.link(new, path)
+            hard_link(new, path)
     except OSError:  # this filesystem has no links: create the file in place
         path.touch(0o600)
         with closing(sqlite3.connect(path, timeout=lock_wait_ms(_WAIT_MS) / 1000, isolation_level=None)) as db:
