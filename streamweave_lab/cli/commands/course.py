@@ -9,6 +9,7 @@ import click
 
 from streamweave_lab.cli.course.handout import write_handout
 from streamweave_lab.cli.output import say
+from streamweave_lab.extras import needing
 from streamweave_lab.showing import how_many
 
 _SITE_URL = re.compile(r"https?://[\w.:\[\]-]+(/[\w.~%+@/-]*)?")
@@ -40,3 +41,33 @@ def handout(folder: Path, answers: bool, colab: str | None) -> None:
         )
     lessons = write_handout(folder, answers=answers, colab=colab)
     say(f"{folder} has {how_many(len(lessons), 'lesson')}. Students begin with {lessons[0].name}.")
+
+
+@course.command()
+@click.argument("folder", type=click.Path(exists=True, file_okay=False, path_type=Path))
+@click.option(
+    "--to",
+    "table",
+    default="marks.csv",
+    show_default=True,
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="The CSV file to write. It must not exist yet.",
+)
+@click.option(
+    "--timeout", default=300, show_default=True, type=click.IntRange(1), help="The seconds that a notebook may take."
+)
+@click.option("--jobs", default=1, show_default=True, type=click.IntRange(1), help="How many notebooks run at once.")
+def check(folder: Path, table: Path, timeout: int, jobs: int) -> None:
+    """Run handed-in notebooks, and list who solved what.
+
+    This runs the students' code with your rights. It is not a sandbox: that code can read, change and send your files,
+    and can fake its marks. Use a container or a spare account.
+
+    FOLDER has a folder for each student, or notebooks with any names. Each notebook runs from top to bottom in an
+    empty scratch folder, without lines such as `%pip install`. The course's own checks decide, so use the version that
+    wrote the handout. Exercises that were solved before a timeout or a crash still count.
+    """
+    with needing("course check", "lab"):
+        from streamweave_lab.cli.course.marking import mark_folder
+
+    mark_folder(folder, table, seconds=timeout, jobs=jobs)
