@@ -66,18 +66,26 @@ class Sitting:
         """Run the steps for at most `seconds`. No process is left, also if this is cancelled."""
         with TemporaryDirectory(ignore_cleanup_errors=True) as scratch:
             # This is a task of its own, because nbclient takes a cancellation for the death of the kernel.
-            work = asyncio.create_task(self._run_steps(Path(scratch)))
+            work = asyncio.create_task(self._try_steps(Path(scratch)))
             try:
                 await asyncio.wait([work], timeout=seconds)
-                if not work.done():
-                    self._hand_in.notes.insert(0, f"the --timeout of {seconds} s ran out in {self._place}")
-                elif error := work.exception():
-                    what = "the kernel died" if isinstance(error, DeadKernelError) else f"stopped by {error!r}"
-                    self._hand_in.notes.insert(0, f"{what} in {self._place}")
+                trouble = work.result() if work.done() else f"the --timeout of {seconds} s ran out"
+                if trouble:
+                    self._hand_in.notes.insert(0, f"{trouble} in {self._place}")
             finally:
                 work.cancel()
                 await self._kill()
                 await asyncio.gather(work, return_exceptions=True)
+
+    async def _try_steps(self, scratch: Path) -> str:
+        """Run the steps. Returns why they have ended early, or ""."""
+        try:
+            await self._run_steps(scratch)
+        except DeadKernelError:
+            return "the kernel died"
+        except Exception as error:  # one notebook must not end the marking of the others
+            return f"stopped by {error!r}"
+        return ""
 
     async def _run_steps(self, scratch: Path) -> None:
         (scratch / "work").mkdir()
