@@ -64,7 +64,7 @@ def check(folder: Path, table: Path, timeout: int, jobs: int) -> None:
     and can fake its marks. Use a container or a spare account.
 
     FOLDER has a folder for each student, or notebooks with any names. Each notebook runs from top to bottom in an
-    empty scratch folder, without lines such as `%pip install`. The course's own checks decide, so use the version that
+    empty scratch folder, without lines that install packages. The course's own checks decide, so use the version that
     wrote the handout. Exercises that were solved before a timeout or a crash still count.
     """
     with needing("course check", "lab"):
