@@ -120,7 +120,7 @@ def test_lesson_1_opens_by_itself_and_its_chart_moves_and_drain_ends_a_waiting_c
     book.show(code[-1])
     # This JupyterLab has only the cells in sight in its page, so `book.cell` would find another one.
     console = book.page.locator(".sw-console[aria-label$=flights]")
-    ranking = book.page.locator(".sw-sink:not(.sw-chart)")
+    ranking = book.page.locator(".sw-sink:not(.sw-chart)", has_text="minutes_late")
     expect(ranking).to_contain_text("Airlines Inc.")
     expect(console.locator(".sw-pill")).to_contain_text("Ready")
     expect(book.page.locator("#jp-main-statusbar")).to_contain_text("running")  # the light of the extension

@@ -11,6 +11,7 @@ from nbclient import NotebookClient
 import streamweave_lab as sw
 from streamweave_lab.connectors.samples.nycflights import find_data
 from streamweave_lab.examples.exercises import exercise, expect
+from streamweave_lab.examples.optional import available
 
 FOLDER = Path(__file__).parents[2] / "notebooks" / "teach"
 LESSONS = sorted(FOLDER.glob("*.ipynb"))
@@ -19,6 +20,13 @@ each_lesson = pytest.mark.parametrize("path", LESSONS, ids=lambda path: path.ste
 
 def tagged(lesson, tag):
     return [cell for cell in lesson.cells if tag in cell.metadata.get("tags", ())]
+
+
+def with_answers(path):
+    lesson = nbformat.read(path, 4)
+    for starter, answer in zip(tagged(lesson, "exercise"), tagged(lesson, "answer"), strict=True):
+        (starter.source,) = re.findall(r"```python\n(.*?)```", answer.source, re.DOTALL)
+    return lesson
 
 
 def verdicts(lesson):
@@ -48,11 +56,30 @@ def test_linked_terms_are_headings_of_the_glossary_in_the_same_case_as_jupyterla
 @pytest.mark.parametrize("path", LESSONS[::-1], ids=lambda path: path.stem)  # the first lesson takes longest
 @pytest.mark.systems
 def test_the_hidden_answers_pass_the_checks(path, tmp_path):
-    lesson = nbformat.read(path, 4)
-    for starter, answer in zip(tagged(lesson, "exercise"), tagged(lesson, "answer"), strict=True):
-        (starter.source,) = re.findall(r"```python\n(.*?)```", answer.source, re.DOTALL)
+    lesson = with_answers(path)
     NotebookClient(lesson, timeout=300, resources={"metadata": {"path": tmp_path}}).execute()
     assert verdicts(lesson) == [f"Exercise {n}: correct.\n" for n in (1, 2, 3)]
+
+
+@pytest.mark.one_case_in(6)
+@pytest.mark.parametrize("number", [4, 1, 2, 3, 5, 6])  # lesson 4 has an optional cell
+@pytest.mark.systems
+def test_the_first_six_lessons_can_be_solved_without_the_packages_that_a_browser_lacks(number, tmp_path):
+    lesson = with_answers(LESSONS[number - 1])
+    hide = "import sys; sys.modules.update(pandas=None, pyarrow=None, datasketches=None)"
+    lesson.cells.insert(0, nbformat.v4.new_code_cell(hide))
+    NotebookClient(lesson, timeout=300, resources={"metadata": {"path": tmp_path}}).execute()
+    assert verdicts(lesson) == [f"Exercise {n}: correct.\n" for n in (1, 2, 3)]
+    assert all("skipped" in cell.outputs[0].text for cell in tagged(lesson, "optional"))
+
+
+def test_an_optional_cell_is_skipped_with_one_line_if_a_package_is_missing_or_broken(tmp_path, monkeypatch, capsys):
+    (tmp_path / "broken.py").write_text("import absent")
+    monkeypatch.syspath_prepend(tmp_path)
+    assert available("json", "csv")
+    assert not available("json", "absent", "broken")
+    assert not available("broken")
+    assert re.fullmatch(r".*absent is not installed.*\n.*broken fails.*\n", capsys.readouterr().out)
 
 
 @pytest.mark.long
@@ -60,8 +87,9 @@ def test_the_windy_flights_of_lesson_5_are_those_that_pandas_finds():
     (cell,) = (each for each in nbformat.read(FOLDER / "05_joins.ipynb", 4).cells if "NYCWeather(" in each.source)
     names = {"sw": sw}
     exec(cell.source, names)
-    last = names["flights"]["departed"].max()  # the lesson's limit may cut off flights of this minute
-    found = names["flights"][names["flights"]["departed"] < last]
+    rows = pd.DataFrame(names["flights"])
+    last = rows["departed"].max()  # the lesson's limit may cut off flights of this minute
+    found = rows[rows["departed"] < last]
 
     flights, weather = (pd.read_csv(find_data("test", file)) for file in ("flights.csv.zip", "weather.csv"))
     for table in (flights, weather):
