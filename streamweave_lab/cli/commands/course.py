@@ -71,3 +71,31 @@ def check(folder: Path, table: Path, timeout: int, jobs: int) -> None:
         from streamweave_lab.cli.course.marking import mark_folder
 
     mark_folder(folder, table, seconds=timeout, jobs=jobs)
+
+
+@course.command()
+@click.option(
+    "--to", "folder", required=True, type=click.Path(file_okay=False, path_type=Path), help="The folder to write."
+)
+@click.option("--answers", is_flag=True, help="Keep the answers to the exercises.")
+@click.option(
+    "--lessons",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    help="Publish the files in this folder instead, such as a handout that you have edited.",
+)
+def site(folder: Path, answers: bool, lessons: Path | None) -> None:
+    """Build a web site that runs the lessons in the browser.
+
+    Any web server can serve it, and students install nothing. The build downloads JupyterLite and Pyodide with pip and
+    npm. An earlier site in the folder is replaced.
+    """
+    from streamweave_lab.cli.course.site import build_site
+
+    if lessons is not None:
+        if answers:
+            raise click.UsageError("--lessons publishes its files as they are; leave --answers out")
+        if folder.resolve().is_relative_to(lessons.resolve()):
+            raise click.UsageError(f"the site would publish itself; give --to a folder outside {lessons}")
+    build_site(folder, answers=answers, lessons=lessons)
+    say(f'{folder} has the site. To try it, run: python -m http.server --bind 127.0.0.1 --directory "{folder}"')
+    say("Then open http://127.0.0.1:8000")
