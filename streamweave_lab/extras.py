@@ -25,7 +25,7 @@ MODULES: dict[str, tuple[str, ...]] = {
     "folders": ("fsspec",),
     "host": ("psutil",),
     "kafka": ("confluent_kafka",),
-    "lab": ("datasketches", "ipykernel", "jupyterlab", "pandas"),
+    "lab": ("datasketches", "ipykernel", "jupyter_client", "jupyterlab", "nbclient", "pandas", "psutil"),
     "mqtt": ("paho.mqtt",),
     "ops": ("prometheus_client", "starlette", "uvicorn", "watchfiles"),
     "otel": ("opentelemetry.exporter.otlp.proto.http", "opentelemetry.metrics", "opentelemetry.sdk"),

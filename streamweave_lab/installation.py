@@ -36,6 +36,11 @@ def install_command(*arguments: str) -> str:
     return " ".join(map(_quoted, (*command, *arguments)))
 
 
+def install_magic(requirement: str) -> str:
+    """Return a notebook's line that installs a requirement for its kernel, which may be on another machine."""
+    return " ".join(("%pip", "install", "-q", f'"{requirement}"'))
+
+
 def extra_command(extra: str) -> str:
     """Return a shell command that installs the packages of an extra, which is a group of optional dependencies."""
     from importlib import metadata

@@ -53,7 +53,7 @@ def exercise(number: int) -> Iterator[None]:
     An error comes with the reader's own line. A likely typo is also shown if a port `error` has taken it.
     """
     node_errors = _NodeErrors()
-    stop_observing = observe_all(node_errors.note)
+    stop_observing = observe_all(node_errors.note, is_silent=True)
     try:
         yield
     except Exception as error:

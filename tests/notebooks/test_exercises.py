@@ -5,7 +5,7 @@ from contextlib import suppress
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.events.event_log import is_process_observed
+from streamweave_lab.engine.events.event_log import _SILENT_OBSERVERS, is_process_observed
 from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.examples.exercises import VERDICTS, Verdict, exercise, expect
 
@@ -76,7 +76,14 @@ def test_the_item_is_shown_as_far_as_its_graph_allows():
 
 
 def test_an_interrupted_check_gives_no_verdict_and_stops_observing():
-    before = len(VERDICTS), is_process_observed()
+    before = len(VERDICTS)
     with pytest.raises(KeyboardInterrupt), exercise(1):
         raise KeyboardInterrupt
-    assert (len(VERDICTS), is_process_observed()) == before
+    assert (len(VERDICTS), _SILENT_OBSERVERS) == (before, [])
+
+
+def test_a_check_does_not_count_as_a_log_which_would_end_the_warnings_of_a_script():
+    before = is_process_observed()
+    with exercise(1):
+        during = is_process_observed()
+    assert during == before

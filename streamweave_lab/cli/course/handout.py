@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from streamweave_lab.cli.output import say
-from streamweave_lab.installation import VERSION
+from streamweave_lab.installation import VERSION, install_magic
 from streamweave_lab.jupyter.lab.copies import copy_all, read, write
 from streamweave_lab.jupyter.lab.quickstart import find
 from streamweave_lab.showing import some_of
@@ -71,7 +71,7 @@ def install_cell(site_url: str) -> dict[str, Any]:
         "metadata": {},
         "execution_count": None,
         "outputs": [],
-        "source": f'%pip install -q "streamweave_lab[console,flights] @ {wheel}"',
+        "source": install_magic(f"streamweave_lab[console,flights] @ {wheel}"),
     }
 
 

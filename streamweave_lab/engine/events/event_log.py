@@ -92,15 +92,17 @@ class Observing:
 
 
 _PROCESS_OBSERVERS: list[Observing] = []
+_SILENT_OBSERVERS: list[Observing] = []
 
 
-def observe_all(observer: Observer) -> Callable[[], None]:
+def observe_all(observer: Observer, *, is_silent: bool = False) -> Callable[[], None]:
     """Call `observer(run name, event, at)` for each event of every run in this process, on that run's event loop.
 
     `at` is the real wall time in seconds. It differs from the event's time if the run's time is virtual. Return a
     function that ends this. An error in the observer does not affect the run; a warning reports it once.
+    An observer that `is_silent` does not show the events, so scripts still get their warnings.
     """
-    return Observing(observer).subscribe(_PROCESS_OBSERVERS)
+    return Observing(observer).subscribe(_SILENT_OBSERVERS if is_silent else _PROCESS_OBSERVERS)
 
 
 def is_process_observed() -> bool:
@@ -111,7 +113,7 @@ def is_process_observed() -> bool:
 def announce(run: str, event: EventStatus, at: float | None = None) -> None:
     """Call every observer of the process. `at` is needed only if it differs from the time of the event."""
     when = event.at if at is None else at
-    for observing in tuple(_PROCESS_OBSERVERS):
+    for observing in (*_PROCESS_OBSERVERS, *_SILENT_OBSERVERS):
         observing.call(run, event, when)
 
 
