@@ -18,6 +18,7 @@ import traitlets
 
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.old_kernels import deliver_messages_early, let_this_thread_send
+from streamweave_lab.platforms.messages import for_page, from_page
 
 _WIDGETS: WeakValueDictionary[str, BaseWidget] = WeakValueDictionary()
 """By `model_id`, which is the `comm_id` in their messages."""
@@ -69,14 +70,14 @@ class BaseWidget(anywidget.AnyWidget):
 
     def _send(self, msg: dict[str, Any], buffers: Any = None) -> None:
         let_this_thread_send()
-        super()._send(msg, buffers)
+        super()._send(for_page(msg), buffers)
 
     def _handle_msg(self, msg: dict[str, Any]) -> None:
         """Handle a message from the kernel, unless it was delivered early. Overrides a method of ipywidgets."""
         if (message_id := msg.get("msg_id")) in self._handled_early:
             self._handled_early.remove(message_id)
         else:
-            super()._handle_msg(msg)
+            super()._handle_msg(from_page(msg))
 
 
 def _deliver_early(message: dict[str, Any]) -> None:

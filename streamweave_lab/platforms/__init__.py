@@ -1,7 +1,9 @@
 """The one place that knows what this Python can do.
 
 Python in a browser (Pyodide, which JupyterLite uses) has one thread, and no processes, sockets or file locks. Code that
-can do without them asks this package, or `threads.py`, for a substitute. Code that cannot raises NotInBrowserError.
+can do without them asks this package for a substitute. Code that cannot raises NotInBrowserError.
+
+`background.py` stands in for threads, `loops.py` has event loops, and `messages.py` carries the messages of widgets.
 """
 
 from __future__ import annotations

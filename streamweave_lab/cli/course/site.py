@@ -134,7 +134,7 @@ def _add_packages(scratch: Path, lock_file: Path, origin: str) -> list[str]:
         "--dest=wheels",
     ]
     _run("Downloading the packages", scratch, sys.executable, "-m", "pip", "download", *options, "-r", str(_PACKAGES))
-    # Pyodide's other packages stay on its own server. `%pip install` fetches them, but an import alone does not.
+    # Pyodide's other packages stay on its own server. `%pip` fetches them, but an import alone does not.
     for entry in lock["packages"].values():
         entry.update(file_name=f"{origin}/{entry['file_name']}", imports=[])
     ours = {entry["name"]: entry for entry in map(_lock_entry, sorted((scratch / "wheels").iterdir()))}
