@@ -30,6 +30,8 @@ class BaseWidget(anywidget.AnyWidget):
     """The widget's `model_id`, which anywidget does not tell the page."""
     _text: str
     """The widget's `repr`, which a subclass sets. It never changes, so a saved notebook does not depend on timing."""
+    _ipython_display_ = None
+    """ipywidgets 7 has this method. IPython would prefer it to `_repr_mimebundle_`, and so lose the static HTML."""
 
     def __init__(self, **traits: Any) -> None:
         model_id = uuid4().hex
@@ -46,6 +48,11 @@ class BaseWidget(anywidget.AnyWidget):
 
     def __repr__(self) -> str:
         return self._text
+
+    def _live_output(self, data: dict[str, Any], metadata: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return a static output with this widget added. Colab draws it only with the metadata that anywidget gives."""
+        live_data, live_metadata = super()._repr_mimebundle_() or ({}, {})
+        return live_data | data, live_metadata | metadata
 
     @property
     def _is_dismissed(self) -> bool:

@@ -31,7 +31,7 @@ export async function library(model: Model<Delivery>, version: string): Promise<
   page.swBokeh ??= new Map();
   const loading = page.swBokeh.get(version) ?? begin();
   page.swBokeh.set(version, loading);
-  const listener = (message: Delivery, [code]: DataView[]) => message.library === version && loading.deliver(code);
+  const listener = (message: Delivery, [code]: DataView[] = []) => message.library === version && loading.deliver(code);
   model.on("msg:custom", listener);
   const ask = () => {
     if (Date.now() - loading.askedAt < PATIENCE) return;

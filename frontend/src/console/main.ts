@@ -4,6 +4,7 @@
 import "../shared/theme.css";
 import "./console.css";
 import { announce, keepReceiving, type Managed } from "../shared/comm.js";
+import { offerDrawing } from "../shared/drawing.js";
 import { adviceList } from "./advice/list.js";
 import { buttons } from "./buttons.js";
 import { chartsPanel } from "./charts.js";
@@ -99,29 +100,32 @@ function page(link: Link, selection: Selection, redraw: () => void): Page {
   return { root, parts };
 }
 
+function draw(link: Link, model: Model, el: HTMLElement): () => void {
+  const { single } = el.dataset;
+  const leave = single ? undefined : announce(model); // a single widget announces itself
+  const show = () => (single ? showSingle(link, el, single) : showView(link, el, page, new Choice(link.store)));
+  let close = show();
+  const again = () => {
+    close();
+    close = show();
+  };
+  link.onNewGraph.add(again);
+  return () => {
+    link.onNewGraph.delete(again);
+    close();
+    leave?.();
+  };
+}
+
 export default () => {
   let link: Link;
   return {
     initialize({ model }: { model: Model & Managed }) {
       keepReceiving(model); // done before the kernel can answer the link
       link = new Link(model);
+      void offerDrawing(model, (el) => draw(link, model, el));
       return () => link.close();
     },
-    render({ model, el }: { model: Model; el: HTMLElement }) {
-      const { single } = el.dataset;
-      const leave = single ? undefined : announce(model); // a single widget announces itself
-      const show = () => (single ? showSingle(link, el, single) : showView(link, el, page, new Choice(link.store)));
-      let close = show();
-      const again = () => {
-        close();
-        close = show();
-      };
-      link.onNewGraph.add(again);
-      return () => {
-        link.onNewGraph.delete(again);
-        close();
-        leave?.();
-      };
-    },
+    render: ({ model, el }: { model: Model; el: HTMLElement }) => draw(link, model, el),
   };
 };

@@ -1,7 +1,7 @@
 // The browser's side of BaseWidget. It brings the styles that fit a widget into boxes, and looks after the comm, which
 // is Jupyter's channel of messages between a widget and its kernel.
 //
-// If a busy page needs more than 2 s to load a widget's module, anywidget 0.11 still draws the widget, but drops every
+// If a busy page needs more than 2 s to load a widget's module, anywidget still draws the widget, but drops every
 // message to it from then on. A few charts on a slow machine are enough for that.
 
 import "./boxes.css";
@@ -18,15 +18,28 @@ export interface Managed {
   widget_manager?: { get_model(id: string): Promise<WidgetModel> };
 }
 
-/** Hand messages straight to the class that anywidget builds on. On a page that is made otherwise, do nothing. */
+/**
+ * If anywidget drops messages, hand them straight to the class that it builds on. `initialize` must not await this.
+ * Otherwise do nothing: in Colab, `on_msg` adds a handler instead of replacing it, so each message would come twice.
+ */
 export async function keepReceiving(model: Managed): Promise<void> {
   try {
     const whole = await model.widget_manager?.get_model(model.get("_id"));
-    const own = whole && Object.getPrototypeOf(whole);
-    const plain: Handler | undefined = own && Object.getPrototypeOf(own)._handle_comm_msg;
-    if (plain && Object.hasOwn(own, "_handle_comm_msg")) whole?.comm?.on_msg(plain.bind(whole));
+    if (!whole || !(await dropsMessages(whole))) return;
+    const plain: Handler | undefined = Object.getPrototypeOf(Object.getPrototypeOf(whole))._handle_comm_msg;
+    if (plain) whole.comm?.on_msg(plain.bind(whole));
   } catch {
     // The messages take their usual way.
+  }
+}
+
+/** Try a message that ipywidgets ignores. anywidget holds it until the widget is initialized, or the 2 s are over. */
+async function dropsMessages(whole: WidgetModel): Promise<boolean> {
+  try {
+    await whole._handle_comm_msg?.({ content: { data: {} } });
+    return false;
+  } catch {
+    return true;
   }
 }
 

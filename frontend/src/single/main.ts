@@ -2,35 +2,26 @@
 // So a page loads the console's module once for each run, and decodes each frame once.
 
 import { announce, keepReceiving, type Managed } from "../shared/comm.js";
+import { drawingOf } from "../shared/drawing.js";
 
 interface Model {
   get(name: "_console" | "_shows"): string;
   on(event: string, listener: () => void): void;
+  off(event: string, listener: () => void): void;
   send(message: object): void;
 }
 
-interface Place {
-  el: HTMLElement;
-  /** It is aborted when the view is to be removed. */
-  signal: AbortSignal;
-}
-
-/** The interface of anywidget for showing one widget inside another. */
-interface Host {
-  getWidget(reference: string): Promise<{ render(place: Place): Promise<void> }>;
-}
-
-function render({ model, el, signal, host }: Place & { model: Model; host: Host }): () => void {
+function render({ model, el }: { model: Model & Managed; el: HTMLElement }): () => void {
   let shown = new AbortController();
   const show = async () => {
     shown.abort();
     shown = new AbortController();
-    const until = AbortSignal.any([signal, shown.signal]);
+    const until = shown.signal;
     try {
-      const whole = await host.getWidget(model.get("_console"));
+      const draw = await drawingOf(model, model.get("_console"));
       if (until.aborted) return;
       el.replaceChildren();
-      await whole.render({ el, signal: until });
+      until.addEventListener("abort", draw(el));
     } catch (error) {
       if (!until.aborted) el.textContent = `This widget cannot be shown. Run its cell again. (${error})`;
     }
@@ -38,7 +29,12 @@ function render({ model, el, signal, host }: Place & { model: Model; host: Host 
   el.dataset.single = model.get("_shows");
   model.on("change:_console", show);
   void show();
-  return announce(model);
+  const leave = announce(model);
+  return () => {
+    model.off("change:_console", show);
+    shown.abort();
+    leave();
+  };
 }
 
 export default { initialize: ({ model }: { model: Managed }) => void keepReceiving(model), render };
