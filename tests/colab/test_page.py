@@ -32,6 +32,14 @@ COMMS_OF_COLAB = """() => {
         };
     };
 }"""
+# anywidget gives up on each module at once, as it does on a busy page after 2 s.
+TOO_SLOW = """() => {
+    AbortSignal.timeout = () => {
+        const controller = new AbortController();
+        queueMicrotask(() => controller.abort());
+        return controller.signal;
+    };
+}"""
 RUN = """code => {
     const cell = Jupyter.notebook.insert_cell_at_bottom("code");
     cell.set_text(code);
@@ -53,11 +61,14 @@ class Notebook6(Lab):
 
     def new_page(self):
         nbformat.write(nbformat.v4.new_notebook(), self.root / "new.ipynb")
-        page = self.browser.new_page(viewport={"width": 1360, "height": 1600})
+        page = self.browser.new_page(viewport={"width": 1360, "height": 2300})
         page.set_default_timeout(120_000)
         page.goto(f"{self.url}/notebooks/new.ipynb?token={self._token}")
         page.wait_for_function("Boolean(window.Jupyter?.notebook?.kernel?.widget_manager)")
         page.wait_for_function("Jupyter.notebook.kernel.is_connected()")
+        # The page first asks the kernel for its widgets, in two steps. It then redraws outputs, and can lose a new one.
+        for _ in range(3):
+            page.evaluate("new Promise(answered => Jupyter.notebook.kernel.kernel_info(() => answered()))")
         return page
 
 
@@ -83,22 +94,22 @@ def watch_and_drain(output, picture):
     expect(output.locator(".sw-sink tbody tr").nth(7)).to_be_visible()
     figure = output.locator(".sw-chart-figure").element_handle()
     output.page.wait_for_function("({ plot }) => plot?.renderers[0]?.data_source.data.x.length > 7", arg=figure)
-    expect(output.locator(".sw-single .sw-note")).to_contain_text(re.compile(r"\d\d in"))
+    expect(output.locator(".sw-single .sw-note")).to_contain_text(re.compile(r"\d\d items in"))
     output.locator(".sw-drawing .sw-node").nth(1).press("Enter")
     expect(output.locator(".sw-drawer")).to_contain_text("sums")
     output.locator("[data-do=drain]").click()
     output.page.screenshot(path=REPOSITORY / "artifacts" / f"colab-{picture}.png")
     output.locator("[data-do=drain-now]").click()
     expect(output.locator(".sw-pill")).to_have_text("Drained")
-    expect(output.locator(".sw-sink")).to_contain_text("run ended")
+    expect(output.locator(".sw-sink")).to_contain_text(["run ended"] * 2)
 
 
-@pytest.mark.parametrize("comms", ["jupyter", "colab"])
-def test_the_views_are_live_and_drain_works_also_while_a_cell_awaits(page, install, comms):
+@pytest.mark.parametrize("scripts", [[], [COMMS_OF_COLAB], [COMMS_OF_COLAB, TOO_SLOW]], ids=["plain", "comms", "slow"])
+def test_the_views_are_live_and_drain_works_also_while_a_cell_awaits(page, install, scripts):
     problems = []
     page.on("pageerror", lambda error: problems.append(error.message))
-    if comms == "colab":
-        page.evaluate(COMMS_OF_COLAB)
+    for script in scripts:
+        page.evaluate(script)
     page.evaluate(RUN, install)
     watch_and_drain(output_of(page, START + VIEWS.format(name="idle")), "idle")
 
@@ -109,4 +120,4 @@ def test_the_views_are_live_and_drain_works_also_while_a_cell_awaits(page, insta
     trace = output_of(page, "graph('traced').trace(items=12)")
     expect(trace.locator(".bk-CartesianFrame")).to_be_visible()
     page.screenshot(path=REPOSITORY / "artifacts" / "colab-trace.png")
-    assert problems == []
+    assert set(problems) <= {"[anywidget] Failed to initialize model."}
