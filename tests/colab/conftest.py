@@ -15,6 +15,8 @@ import pytest
 from streamweave_lab.cli.bundle.wheel import wheel_of
 from streamweave_lab.cli.course.handout import install_cell
 
+pytest.register_assert_rewrite("tests.colab.notebooks")
+
 HERE = Path(__file__).parent
 # Colab's NumPy has no wheel for a Python after 3.13.
 PYTHON = os.environ.get("COLAB_PYTHON", f"3.{min(sys.version_info.minor, 13)}")
