@@ -17,7 +17,7 @@ from dataclasses import asdict, dataclass, field, replace
 from math import inf, isfinite
 from os import PathLike
 from pathlib import Path
-from threading import RLock, current_thread
+from threading import RLock, get_ident
 from typing import Any
 from weakref import finalize
 
@@ -108,6 +108,8 @@ class Chart(SinkWidget):
         """Whether the run has ended and all its rows are in the drawing."""
         self._views_are_idle = False
         """Whether the views were told of the end, and so no longer ask for updates."""
+        self._answering_on: int | None = None
+        """The id of the thread that is inside `_answer`. In a browser, cells run on that thread between answers."""
         self._is_unreachable = False
         """Whether the only problem of the drawing is that the process of its run does not answer."""
         self._refresh_seconds = 0.0
@@ -195,7 +197,7 @@ class Chart(SinkWidget):
 
     def _on_figure_change(self) -> None:
         """Tell the views of an ended run that the figure has changed, because they no longer ask."""
-        if self._views_are_idle and current_thread() is not self._thread:  # the widget's own thread sends it anyway
+        if self._views_are_idle and get_ident() != self._answering_on:  # an answer sends its own changes anyway
             self._views_are_idle = False
             self.send({"stale": True})
 
@@ -204,6 +206,7 @@ class Chart(SinkWidget):
     def _answer(self, views: dict[str, View], ended: bool) -> float:
         """Read some more rows, update the views, and return the seconds to pause before the next call."""
         with self._drawing_lock:
+            self._answering_on = get_ident()
             reading = self._reading
             if reading is not None and reading.maker is not None:
                 reading.maker.forget_zooms_except({view.query.zoom for view in views.values()})
@@ -232,6 +235,7 @@ class Chart(SinkWidget):
                 except Exception as error:  # such as a figure that cannot be sent; the thread must go on
                     view.sent = None
                     self.send({"view": name, "problem": f"The chart cannot be drawn: {self._safe_error_text(error)}"})
+            self._answering_on = None
         return pause
 
     def _read_anew(self, seconds: float) -> None:
