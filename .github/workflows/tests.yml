@@ -57,6 +57,26 @@ jobs:
           path: build/site
           if-no-files-found: error
 
+  course:
+    name: the course's site
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: python -m pip install -q --constraint tests/locked.txt '.[lab]'
+      - run: streamweave-lab course site --to build/course
+      - uses: actions/upload-artifact@v4
+        with:
+          name: course
+          path: build/course
+          include-hidden-files: true  # .nojekyll
+          if-no-files-found: error
+
   night:
     name: tests/run ${{ matrix.suite }}
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -50,6 +50,11 @@ class BaseWidget(anywidget.AnyWidget):
     def __repr__(self) -> str:
         return self._text
 
+    def get_state(self, key: Any = None, drop_defaults: bool = False) -> dict[str, Any]:
+        """Return the state for a page. Overrides a method of ipywidgets."""
+        state: dict[str, Any] = for_page(super().get_state(key, drop_defaults))
+        return state
+
     def _live_output(self, data: dict[str, Any], metadata: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
         """Return a static output with this widget added. Colab draws it only with the metadata that anywidget gives."""
         live_data, live_metadata = super()._repr_mimebundle_() or ({}, {})

@@ -36,7 +36,6 @@ from streamweave_lab.jupyter.controls import Controls
 from streamweave_lab.jupyter.earlier_runs import KeptRun
 from streamweave_lab.jupyter.feed import Feed, Message
 from streamweave_lab.jupyter.following import fetch_past, next_run, on_successor
-from streamweave_lab.jupyter.lab.pictures import WIDGET
 from streamweave_lab.jupyter.opened_record import OpenedRecord
 from streamweave_lab.jupyter.panels.advice import Adviser
 from streamweave_lab.jupyter.panels.drawer import DrawerService
@@ -45,6 +44,7 @@ from streamweave_lab.jupyter.panels.settings import Settings
 from streamweave_lab.jupyter.report.service import Reports
 from streamweave_lab.jupyter.static_view import static_view
 from streamweave_lab.jupyter.widgets.followers import Follower, Followers
+from streamweave_lab.platforms.messages import for_page
 from streamweave_lab.showing import show_error
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
@@ -174,13 +174,12 @@ class Console(BaseWidget):
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, Any], dict[str, Any]]:
         data: dict[str, Any] = {"text/plain": repr(self), "text/html": static_view(self.status(), self._feed.failure)}
-        data[WIDGET] = {"version_major": 2, "version_minor": 0, "model_id": self.model_id}
-        return data, {}
+        return self._live_output(data, {})
 
     def get_state(self, key: Any = None, drop_defaults: bool = False) -> dict[str, Any]:
         """Return the state of the widget. A new page asks for all of it, and gets the present state of the run."""
         state: dict[str, Any] = super().get_state(key, drop_defaults)
-        return state | self._feed.everything(self.status()) if key is None else state
+        return state | for_page(self._feed.everything(self.status())) if key is None else state
 
     def _send_to_pages(self, content: dict[str, Any], buffers: list[bytes] | None = None) -> None:
         self.send(content, buffers)
@@ -219,10 +218,10 @@ class Console(BaseWidget):
                 self.send({"answer": str(message.get("id")), "verb": verb, "stage": "refused", "reason": reason})
 
     def _on_visible(self, page: str, visible: bool, nodes: Iterable[str]) -> None:
-        """Note whether a page shows the console, and send everything if it is the first one to watch."""
+        """Note whether a page shows the console, and send everything if it begins to watch."""
         self._was_shown = True
-        is_first_viewer = self._feed.viewers.note(page, visible, SYSTEM_CLOCK.now(), nodes)
-        if self._loop is not None and self._run is not None and (is_first_viewer or self._timer is None):
+        is_new_viewer = self._feed.viewers.note(page, visible, SYSTEM_CLOCK.now(), nodes)
+        if self._loop is not None and self._run is not None and (is_new_viewer or self._timer is None):
             self._loop.call_soon_threadsafe(self._send_everything)
 
     # --- On the loop ---

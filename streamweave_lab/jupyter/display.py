@@ -16,7 +16,7 @@ from streamweave_lab.engine.readings.read_losses import RUNS_WITH_CONSOLES
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing, optional
 from streamweave_lab.graph.drawing.shape import size_text
-from streamweave_lab.jupyter.lab.pictures import MARK, WIDGET
+from streamweave_lab.jupyter.lab.pictures import MARK
 from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.platforms import in_kernel
 
@@ -66,7 +66,7 @@ def run_bundle(run: Run) -> tuple[dict[str, Any], dict[str, Any]]:
     data: dict[str, Any] = {"text/plain": run_text(status, elsewhere=elsewhere), "text/html": html}
     if in_kernel():
         with optional("the live console"), suppress(MissingExtraError):  # without widgets the kernel shows the HTML
-            data[WIDGET] = {"version_major": 2, "version_minor": 0, "model_id": console(run).model_id}
+            return console(run)._live_output(data, {})
     return data, {}
 
 

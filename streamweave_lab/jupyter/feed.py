@@ -81,14 +81,17 @@ class Viewers:
         """Whether a page has reported since the last frame. It may be new, and have missed changes."""
 
     def note(self, page: str, visible: bool, now: float, nodes: Iterable[str] = ()) -> bool:
-        """Note whether a page is visible, and the nodes chosen there. Return True if it is the first that watches."""
-        before = self.watching(now)
+        """Note whether a page is visible, and the nodes chosen there. Return True if it begins to watch.
+
+        Such a page may lack the past even while others watch: in Colab, each output is a page of its own.
+        """
+        watched_until, _ = self._visible.get(page, (now, ()))
         self.has_reported = True
         if visible:
             self._visible[page] = now + LEASE_SECONDS, frozenset(nodes)
         else:
             self._visible.pop(page, None)
-        return visible and not before
+        return visible and watched_until <= now
 
     def chosen(self, now: float) -> frozenset[str]:
         """Return the nodes that are chosen on the pages that watch."""

@@ -10,7 +10,8 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import MissingExtraError
-from streamweave_lab.jupyter.display import WIDGET, console, run_bundle
+from streamweave_lab.jupyter.display import console, run_bundle
+from streamweave_lab.jupyter.lab.pictures import WIDGET
 from tests.jupyter.runs import finished, waiting
 from tests.messages import wording
 

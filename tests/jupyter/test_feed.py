@@ -168,7 +168,7 @@ def test_a_page_that_begins_gets_everything_that_is_said() -> None:
 def test_two_pages_look_until_both_have_gone() -> None:
     viewers = Feed().viewers
     assert viewers.note("one", True, 0.0) is True
-    assert viewers.note("two", True, 0.0) is False
+    assert viewers.note("two", True, 0.0) is True
     viewers.note("one", False, 1.0)
     assert viewers.watching(1.0)
     viewers.note("two", False, 1.0)

@@ -62,6 +62,19 @@ def test_nothing_is_sent_before_a_page_looks(sent: Sent) -> None:
     asyncio.run(main())
 
 
+def test_a_second_page_gets_what_it_missed_once_while_the_first_watches(sent: Sent) -> None:
+    async def main() -> None:
+        run = sieve(iter(int, 1)).start(Limits())
+        console = Console(run)
+        for page in ("first", "second", "second"):
+            said_by_page(console, do="see", page=page, visible=True)
+            await asyncio.sleep(0)
+        assert sum("present" in content for content in customs(sent)) == 2
+        await run.stop()
+
+    asyncio.run(main())
+
+
 def test_a_page_that_looks_gets_what_it_missed_and_then_frames(sent: Sent) -> None:
     async def main() -> None:
         run = sieve(iter(int, 1)).start(Limits())

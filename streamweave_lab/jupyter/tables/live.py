@@ -24,7 +24,6 @@ from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.display import keep_picture
 from streamweave_lab.jupyter.following import on_successor
 from streamweave_lab.jupyter.lab.kernel import add_widget
-from streamweave_lab.jupyter.lab.pictures import WIDGET
 from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, Origin, Tabular
 from streamweave_lab.platforms import in_kernel
 from streamweave_lab.platforms.background import Pauses, Wakeup, keep_working
@@ -109,8 +108,7 @@ class SinkWidget(BaseWidget):
         data: dict[str, Any] = {"text/plain": repr(self), "text/html": self._html()}
         if not in_kernel():
             return data, {}
-        data[WIDGET] = {"version_major": 2, "version_minor": 0, "model_id": self.model_id}
-        return data, dict(self._metadata)
+        return self._live_output(data, self._metadata)
 
     def _present_node(self) -> Any:
         """Return the node as it is now, or None once the run has ended and its items were released."""

@@ -19,7 +19,7 @@ from streamweave_lab.engine.tracing.trace import Trace
 from streamweave_lab.graph.items.gc_pacing import collecting_less_often
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.base_widget import BaseWidget
-from streamweave_lab.jupyter.lab.pictures import MARK, WIDGET
+from streamweave_lab.jupyter.lab.pictures import MARK
 from streamweave_lab.jupyter.trace.scene import AFTER, Scene, arrange
 from streamweave_lab.jupyter.trace.still import still_html
 from streamweave_lab.platforms import in_kernel
@@ -77,9 +77,8 @@ class TracePicture(BaseWidget):
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, Any], dict[str, Any]]:
         data: dict[str, Any] = {"text/plain": self._text, "text/html": self._still}
-        if in_kernel():
-            data[WIDGET] = {"version_major": 2, "version_minor": 0, "model_id": self.model_id}
-        return data, {MARK: {}}  # our JupyterLab extension shows the HTML once the kernel is gone
+        metadata: dict[str, Any] = {MARK: {}}  # our JupyterLab extension shows the HTML once the kernel is gone
+        return self._live_output(data, metadata) if in_kernel() else (data, metadata)
 
 
 def _public(part: object) -> dict[str, Any]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any, cast
 
-import anywidget
+import ipywidgets
 import traitlets
 
 from streamweave_lab.engine.events.event_log import warn
@@ -16,7 +16,6 @@ from streamweave_lab.engine.protocol import BasicRun, Run
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.display import keep_picture, shared_console
-from streamweave_lab.jupyter.lab.pictures import WIDGET
 from streamweave_lab.jupyter.widgets.followers import Reading
 from streamweave_lab.jupyter.widgets.still import still
 from streamweave_lab.showing import show_error
@@ -42,7 +41,7 @@ class SingleWidget(BaseWidget):
 
     _esm = assets.module("single")
     _css = assets.style("single")
-    _console = anywidget.WidgetTrait().tag(sync=True)
+    _console = traitlets.Any().tag(sync=True, **ipywidgets.widget_serialization)
     _shows = traitlets.Unicode().tag(sync=True)
     """The name by which the page and `still` know what to show. A subclass sets `_kind` for it."""
     _kind = ""
@@ -72,8 +71,7 @@ class SingleWidget(BaseWidget):
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, Any], dict[str, Any]]:
         data: dict[str, Any] = {"text/plain": repr(self), "text/html": self._html(timed=False)}
-        data[WIDGET] = {"version_major": 2, "version_minor": 0, "model_id": self.model_id}
-        return data, self._metadata
+        return self._live_output(data, self._metadata)
 
     def _html(self, *, timed: bool) -> str:
         return still(self._kind, self._console.status(), timed=timed)

@@ -11,6 +11,7 @@ from xml.etree import ElementTree
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.jupyter.lab.pictures import WIDGET
 from streamweave_lab.jupyter.trace import widget
 from streamweave_lab.jupyter.trace.labels import label_of
 from streamweave_lab.jupyter.trace.scene import Mark
@@ -150,7 +151,7 @@ def test_in_a_kernel_the_output_is_a_widget_that_hands_out_bokeh(monkeypatch: py
     picture, buffers = traced().plot(), []
     monkeypatch.setattr(widget, "in_kernel", lambda: True)
     monkeypatch.setattr(picture, "send", lambda _, given: buffers.extend(given))
-    assert picture._repr_mimebundle_()[0][widget.WIDGET]["model_id"] == picture.model_id
+    assert picture._repr_mimebundle_()[0][WIDGET]["model_id"] == picture.model_id
     picture._handle_custom_msg({"do": "library"}, [])
     assert b"Bokeh" in buffers[0]
 
