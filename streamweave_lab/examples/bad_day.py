@@ -97,7 +97,8 @@ def check_website(part: sw.Part) -> None:
 def check_accounts(part: sw.Part) -> None:
     """Check that each order is reported as paid or as unpaid, whichever is true. Raises: AssertionError."""
     orders = [*islice(_orders(_CHECKED_DAY), _CHECKED_ORDERS)]
-    run = _run(part, _source("orders", orders) >> part.orders, _source("payments", _payments(orders)) >> part.payments)
+    payments = [*_payments(orders)]
+    run = _run(part, _source("orders", orders) >> part.orders, _source("payments", payments) >> part.payments)
     unpaid = {each["order"] for each in orders if not _is_paid(each)}
     paid = {each["order"] for each in orders} - unpaid
     _compare("reminders", [each["order"] for each in _sent(run, "unpaid")], unpaid)
@@ -184,7 +185,7 @@ def _run(part: sw.Part, *paths: Any, **options: Any) -> Any:
     sinks = [port >> sw.Collect(_sink_of(name)) for name, port in part.outputs.items() if name != "error"]
     # A run's warnings would name the cause. A notebook prints them, and a script gets Python's warnings.
     with redirect_stderr(StringIO()), warnings.catch_warnings(action="ignore", category=RuntimeWarning):
-        return sw.Graph("check", *paths, *sinks).run_to_end(record=False, **options)
+        return sw.Graph("check", *paths, *sinks).run_to_end(**options)
 
 
 def _sink_of(port: str) -> str:

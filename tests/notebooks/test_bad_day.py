@@ -7,6 +7,7 @@ from pathlib import Path
 import nbformat
 import pytest
 
+import streamweave_lab as sw
 from streamweave_lab.testing.loop import run_virtual
 
 CELLS = nbformat.read(Path(__file__).parents[2] / "notebooks" / "teach" / "12_a_bad_day.ipynb", 4).cells
@@ -31,7 +32,7 @@ CURES = {
     ),
     "the shortest memory": (2, 'key="visit"', 'key="visit", expire_after=20'),
     "a day of event time": (2, 'key="visit"', 'key="visit", expire_after="24h", expire_by="event_time"'),
-    "sessions": (2, PER_VISIT, 'sw.Window("per_visit", {"clicks": sw.count()}, sw.Session(30), key="visit")'),
+    "sessions": (2, PER_VISIT, 'sw.Window("per_visit", {"clicks": sw.count()}, sw.Session(gap=30), key="visit")'),
     "a key function": (3, '"reference"', 'lambda row: row["reference"][-6:]'),
     "by type": (
         4,
@@ -95,6 +96,14 @@ def test_a_cheat_fails_by_its_results(verdict, cheat):
 def test_a_mistake_in_a_cure_is_named(verdict):
     assert "prize" in verdict(*edited(4, '"price"', '"prize"'))
     assert "no output 'unpaid'" in verdict(*edited(3, '"unpaid"', '"open"'))
+
+
+def test_a_report_with_fixed_keys_does_not_look_like_a_leak():
+    def size_after(items):
+        graph = sw.Graph("shop", sw.Replay("rows", range(items), time=float) >> sw.Latest("report", key=bool))
+        return graph.run_to_end().status().node("report").state_bytes
+
+    assert size_after(5000) < 1.25 * size_after(500)
 
 
 async def troubles_after(seconds, parts):
