@@ -119,7 +119,7 @@ def check_sales(part: sw.Part) -> None:
 
 
 def _parcels(opened: datetime) -> Iterator[Row]:
-    random = Random(1)
+    random = Random(1)  # noqa: S311 - sample data
     for number in count():
         postcode = "00000" if number % 50 == 5 else random.choice([*_TOWNS])
         yield {"parcel": number, "at": opened + number * _GAP, "postcode": postcode}
@@ -131,14 +131,14 @@ def _label(parcel: int, town: str) -> str:
 
 def _clicks(opened: datetime, gap: timedelta) -> Iterator[Row]:
     """Yield the clicks of four visits at a time, in turn. Each visit has three clicks."""
-    random = Random(2)
+    random = Random(2)  # noqa: S311 - sample data
     for number in count():
         visit = number // 12 * 4 + number % 4
         yield {"visit": visit, "at": opened + number * gap, "product": random.choice(_DEMAND), "robot": visit % 10 == 9}
 
 
 def _orders(opened: datetime) -> Iterator[Row]:
-    random = Random(3)
+    random = Random(3)  # noqa: S311 - sample data
     for number in count():
         product = random.choice(_DEMAND)
         client = random.choice(["web", "web", "app 1" if number < _APP_CHANGES_AT else "app 2"])
