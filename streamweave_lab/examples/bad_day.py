@@ -97,7 +97,8 @@ def check_website(part: sw.Part) -> None:
 def check_accounts(part: sw.Part) -> None:
     """Check that each order is reported as paid or as unpaid, whichever is true. Raises: AssertionError."""
     orders = [*islice(_orders(_CHECKED_DAY), _CHECKED_ORDERS)]
-    run = _run(part, _source("orders", orders) >> part.orders, _source("payments", _payments(orders)) >> part.payments)
+    payments = [*_payments(orders)]
+    run = _run(part, _source("orders", orders) >> part.orders, _source("payments", payments) >> part.payments)
     unpaid = {each["order"] for each in orders if not _is_paid(each)}
     paid = {each["order"] for each in orders} - unpaid
     _compare("reminders", [each["order"] for each in _sent(run, "unpaid")], unpaid)
@@ -118,7 +119,7 @@ def check_sales(part: sw.Part) -> None:
 
 
 def _parcels(opened: datetime) -> Iterator[Row]:
-    random = Random(1)
+    random = Random(1)  # noqa: S311 - sample data
     for number in count():
         postcode = "00000" if number % 50 == 5 else random.choice([*_TOWNS])
         yield {"parcel": number, "at": opened + number * _GAP, "postcode": postcode}
@@ -130,14 +131,14 @@ def _label(parcel: int, town: str) -> str:
 
 def _clicks(opened: datetime, gap: timedelta) -> Iterator[Row]:
     """Yield the clicks of four visits at a time, in turn. Each visit has three clicks."""
-    random = Random(2)
+    random = Random(2)  # noqa: S311 - sample data
     for number in count():
         visit = number // 12 * 4 + number % 4
         yield {"visit": visit, "at": opened + number * gap, "product": random.choice(_DEMAND), "robot": visit % 10 == 9}
 
 
 def _orders(opened: datetime) -> Iterator[Row]:
-    random = Random(3)
+    random = Random(3)  # noqa: S311 - sample data
     for number in count():
         product = random.choice(_DEMAND)
         client = random.choice(["web", "web", "app 1" if number < _APP_CHANGES_AT else "app 2"])
@@ -184,7 +185,7 @@ def _run(part: sw.Part, *paths: Any, **options: Any) -> Any:
     sinks = [port >> sw.Collect(_sink_of(name)) for name, port in part.outputs.items() if name != "error"]
     # A run's warnings would name the cause. A notebook prints them, and a script gets Python's warnings.
     with redirect_stderr(StringIO()), warnings.catch_warnings(action="ignore", category=RuntimeWarning):
-        return sw.Graph("check", *paths, *sinks).run_to_end(record=False, **options)
+        return sw.Graph("check", *paths, *sinks).run_to_end(**options)
 
 
 def _sink_of(port: str) -> str:
