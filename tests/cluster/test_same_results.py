@@ -52,6 +52,7 @@ def test_the_graphs_of_a_notebook_give_the_same(
     notebook: Path, names: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     comparison = Comparison(monkeypatch)
+    skipped = set() if notebook.stem == "12_a_bad_day" else {"exercise", "check"}  # its exercises have all its nodes
     for cell in json.loads(notebook.read_text(encoding="utf-8"))["cells"]:
         source = re.sub(r"(?m)^%.*", "", "".join(cell["source"]))
         code = re.sub(r"await asyncio.to_thread\((.*)\)", r"\1()", source)
@@ -61,7 +62,7 @@ def test_the_graphs_of_a_notebook_give_the_same(
         )
         tags = set(cell["metadata"].get("tags", ()))
         comparison.is_on = "one-loop" not in tags  # such a cell has side effects, or goes by the clock
-        if cell["cell_type"] != "code" or tags & {"exercise", "check"}:
+        if cell["cell_type"] != "code" or tags & skipped:
             continue
         if is_live or "live" in tags:
             code = classes_in(source)  # later cells may need them

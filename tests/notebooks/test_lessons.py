@@ -1,4 +1,4 @@
-"""Each lesson asks a question and ends with three exercises, whose checks tell the answers from the starters."""
+"""Each lesson asks a question and ends with exercises, whose checks tell the answers from the starters."""
 
 import re
 from pathlib import Path
@@ -16,6 +16,10 @@ from streamweave_lab.examples.optional import available
 FOLDER = Path(__file__).parents[2] / "notebooks" / "teach"
 LESSONS = sorted(FOLDER.glob("*.ipynb"))
 each_lesson = pytest.mark.parametrize("path", LESSONS, ids=lambda path: path.stem)
+
+
+def exercises_of(path):
+    return (1, 2, 3, 4) if path.stem == "12_a_bad_day" else (1, 2, 3)
 
 
 def tagged(lesson, tag):
@@ -37,12 +41,13 @@ def verdicts(lesson):
 
 
 @each_lesson
-def test_a_lesson_has_a_question_and_three_unsolved_exercises_with_hints(path):
+def test_a_lesson_has_a_question_and_unsolved_exercises_with_hints(path):
     lesson = nbformat.read(path, 4)
+    numbers = exercises_of(path)
     assert "?" in lesson.cells[0].source
-    assert sum("<summary>Hint" in cell.source for cell in lesson.cells) == 3
-    assert [cell.source.startswith("<details>") for cell in tagged(lesson, "answer")] == [True] * 3
-    assert [said.partition(".")[0] for said in verdicts(lesson)] == [f"Exercise {n}: not yet" for n in (1, 2, 3)]
+    assert sum("<summary>Hint" in cell.source for cell in lesson.cells) == len(numbers)
+    assert [cell.source.startswith("<details>") for cell in tagged(lesson, "answer")] == [True] * len(numbers)
+    assert [said.partition(".")[0] for said in verdicts(lesson)] == [f"Exercise {n}: not yet" for n in numbers]
 
 
 @each_lesson
@@ -52,13 +57,13 @@ def test_linked_terms_are_headings_of_the_glossary_in_the_same_case_as_jupyterla
     assert set() < linked <= {heading.replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.one_case_in(11)
+@pytest.mark.one_case_in(12)
 @pytest.mark.parametrize("path", LESSONS[::-1], ids=lambda path: path.stem)  # the first lesson takes longest
 @pytest.mark.systems
 def test_the_hidden_answers_pass_the_checks(path, tmp_path):
     lesson = with_answers(path)
     NotebookClient(lesson, timeout=300, resources={"metadata": {"path": tmp_path}}).execute()
-    assert verdicts(lesson) == [f"Exercise {n}: correct.\n" for n in (1, 2, 3)]
+    assert verdicts(lesson) == [f"Exercise {n}: correct.\n" for n in exercises_of(path)]
 
 
 @pytest.mark.one_case_in(6)

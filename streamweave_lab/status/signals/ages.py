@@ -46,7 +46,9 @@ def _judge_origin(look: Look, origin: NodeStatus, age: float) -> None:
         each for each in look.trends("age", origin.name, age) if _LASTING_SECONDS <= each.seconds <= advanced_for
     )
     trend = next((each for each in lasting if each.rate >= _LEAST_RATE and each.gain >= least), None)
-    if trend is None:
+    # A long trend outlasts its end, so look for the opposite one too.
+    catches_up = any(each.seconds >= _LASTING_SECONDS for each in look.trends("freshness", origin.name, -age))
+    if trend is None or catches_up:
         return
     reached = (edge.target.node.name for edge in edges_with_times_of(look.graph.edges, origin.name))
     for name in (origin.name, *reached):

@@ -13,6 +13,8 @@ from tests.browser.notebook import Notebook
 
 
 class _QuietHandler(SimpleHTTPRequestHandler):
+    extensions_map = SimpleHTTPRequestHandler.extensions_map | {".mjs": "application/octet-stream"}  # as in nginx
+
     def log_message(self, *_):
         pass
 

@@ -309,3 +309,8 @@ def test_a_course_sees_a_leak_under_a_sawtooth_and_none_in_a_leap(figure: Any, r
     course = Course()
     trends = [course.follow(at, figure(at)) for at in range(0, 4001, 5)][-1]
     assert (trends[0].rate if trends else 0) == pytest.approx(rate, rel=0.1)
+
+
+def test_a_source_that_catches_up_after_a_long_delay_is_soon_no_longer_said_to_fall_behind() -> None:
+    seen = watch(feed(at=lambda now: 0.4 * now + 1.2 * max(0, now - 1200)) >> out(), seconds=1240)
+    assert told(seen) == ["falling behind began at feed", "falling behind ended at feed"]

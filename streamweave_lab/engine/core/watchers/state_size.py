@@ -54,6 +54,7 @@ def state_bytes_of(runner: RunnerBase) -> int:
     drawn = vars(runner.core.graph[runner.node.name])
     attributes = vars(runner.node).copy() if runner.facts.state else {}
     attributes.pop("_table_origin", None)  # only a look at the node sets this
+    attributes.pop("_older_items", None)  # this watch is bounded, but looks like a leak for hours while it fills
     set_in_this_run = {name: value for name, value in attributes.items() if value is not drawn.get(name)}
     values = [*(set_in_this_run | users_attributes(runner.node)).values()]
     if kept := runner.core.newest_snapshots.get(runner.node.name):  # this copy bears a share of the same texts
