@@ -18,6 +18,7 @@ import traitlets
 
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.old_kernels import deliver_messages_early, let_this_thread_send
+from streamweave_lab.platforms.messages import for_page, from_page
 
 _WIDGETS: WeakValueDictionary[str, BaseWidget] = WeakValueDictionary()
 """By `model_id`, which is the `comm_id` in their messages."""
@@ -30,6 +31,8 @@ class BaseWidget(anywidget.AnyWidget):
     """The widget's `model_id`, which anywidget does not tell the page."""
     _text: str
     """The widget's `repr`, which a subclass sets. It never changes, so a saved notebook does not depend on timing."""
+    _ipython_display_ = None
+    """ipywidgets 7 has this method. IPython would prefer it to `_repr_mimebundle_`, and so lose the static HTML."""
 
     def __init__(self, **traits: Any) -> None:
         model_id = uuid4().hex
@@ -46,6 +49,16 @@ class BaseWidget(anywidget.AnyWidget):
 
     def __repr__(self) -> str:
         return self._text
+
+    def get_state(self, key: Any = None, drop_defaults: bool = False) -> dict[str, Any]:
+        """Return the state for a page. Overrides a method of ipywidgets."""
+        state: dict[str, Any] = for_page(super().get_state(key, drop_defaults))
+        return state
+
+    def _live_output(self, data: dict[str, Any], metadata: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return a static output with this widget added. Colab draws it only with the metadata that anywidget gives."""
+        live_data, live_metadata = super()._repr_mimebundle_() or ({}, {})
+        return live_data | data, live_metadata | metadata
 
     @property
     def _is_dismissed(self) -> bool:
@@ -69,14 +82,14 @@ class BaseWidget(anywidget.AnyWidget):
 
     def _send(self, msg: dict[str, Any], buffers: Any = None) -> None:
         let_this_thread_send()
-        super()._send(msg, buffers)
+        super()._send(for_page(msg), buffers)
 
     def _handle_msg(self, msg: dict[str, Any]) -> None:
         """Handle a message from the kernel, unless it was delivered early. Overrides a method of ipywidgets."""
         if (message_id := msg.get("msg_id")) in self._handled_early:
             self._handled_early.remove(message_id)
         else:
-            super()._handle_msg(msg)
+            super()._handle_msg(from_page(msg))
 
 
 def _deliver_early(message: dict[str, Any]) -> None:
