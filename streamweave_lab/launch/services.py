@@ -34,7 +34,7 @@ def serve(
     verify: Duration,
 ) -> Server:
     """Serve the run's probes, metrics and verbs over HTTP."""
-    refuse_in_browser("serve()", "server sockets")
+    refuse_in_browser("serve()", "sockets")
     from streamweave_lab.http.server import server
 
     return server.serve(

@@ -26,7 +26,8 @@ _IMPOSSIBLE = (
     (subprocess.Popen, "__init__", "processes"),
     (BaseProcess, "start", "processes"),
     (BaseContext, "SimpleQueue", "processes"),  # a pool makes one before it starts a process
-    (socket.socket, "bind", "server sockets"),
+    (socket.socket, "bind", "sockets"),
+    (socket.socket, "connect", "sockets"),
 )
 
 

@@ -117,7 +117,9 @@ export class Dialogs {
     if (verb === "report") return "The report is being written.";
     const lastFrameAfter = (performance.now() - askedAt) / 1000 - this.store.silence();
     if (!queued && lastFrameAfter > OVERLOOKED) {
-      const why = "this kernel takes no clicks while a cell awaits. Interrupt that cell, or install ipykernel 7.4.";
+      const why =
+        "this kernel takes no clicks while a cell awaits. Interrupt that cell, or install ipykernel 7.4. " +
+        "In JupyterLite, wait for the cell or restart the kernel.";
       return `${TITLES[verb]} must wait: ${why}`;
     }
     if (!queued || this.store.silence() > 1) {

@@ -14,7 +14,7 @@ from tests.browser.lite.site import cells_of, opened, served, tagged, type_the_a
 pytestmark = pytest.mark.browser
 
 TEACH = REPOSITORY / "notebooks" / "teach"
-LESSONS = [path.name for pattern in ("0[1-6]_*.ipynb", "12_*.ipynb") for path in sorted(TEACH.glob(pattern))]
+LESSONS = [path.name for pattern in ("0[1-68]_*.ipynb", "12_*.ipynb") for path in sorted(TEACH.glob(pattern))]
 SETUP = """
 import asyncio, http.server, multiprocessing, subprocess, threading, time
 import streamweave_lab as sw
@@ -36,7 +36,7 @@ async def resumed(store):
 """
 IMPOSSIBLE = {
     'graph().start(host="thread")': "threads",
-    "graph().start().serve()": "server sockets",
+    "graph().start().serve()": "sockets",
     "graph().start(workers=2)": "the package dask",
     'await graph(every=60).start().profile("step")': "threads",
     'sw.Map("step", int, workers=2)': "threads or processes",
@@ -45,7 +45,7 @@ IMPOSSIBLE = {
     "threading.Thread().start()": "threads",
     'subprocess.run("true")': "processes",
     "multiprocessing.Pool(2)": "processes",
-    'http.server.HTTPServer(("127.0.0.1", 0), None)': "server sockets",
+    'http.server.HTTPServer(("127.0.0.1", 0), None)': "sockets",
 }
 
 
@@ -112,6 +112,19 @@ def test_a_student_solves_the_first_lesson_drains_a_run_and_is_told_what_a_brows
 def test_a_lesson_runs_whole_in_the_browser(browser, site, lesson):
     with opened(browser, site, lesson) as book:
         solve(book)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("lesson", sorted({path.name for path in TEACH.glob("*.ipynb")} - {*LESSONS}))
+def test_another_lesson_stops_with_one_line_at_its_first_cell_that_needs_a_computer(browser, site, lesson):
+    with opened(browser, site, lesson) as book:
+        errors = []
+        for index, cell in enumerate(cells_of(book)):
+            if cell["cell_type"] == "code" and not errors:
+                book.run(index)
+                errors = [each["traceback"] for each in book.outputs(index) if each["output_type"] == "error"]
+        ((line,),) = errors
+        assert line.startswith("NotInBrowserError")
 
 
 @pytest.mark.long
