@@ -13,8 +13,9 @@ from tests.cli.bundle.users import ROOT, call, run_all, save, typed
 NOTE = """
 def note_results(graph, file):
     import pathlib, re, streamweave_lab
+    calls = any(isinstance(node, streamweave_lab.Call) for node in graph.nodes.values())  # a trace waits for each
     try:
-        results = dict(graph.trace(items=300).results)
+        results = dict(graph.trace(items=10 if calls else 300).results)
     except streamweave_lab.errors.StreamweaveError as error:  # it is live or async, or needs its settings
         results = type(error)
     results = re.sub("[0-9,.]+ s in the future", "", str(results))  # by the clock
