@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
+from urllib.parse import quote
 
 import click
 
@@ -65,7 +66,8 @@ def check(folder: Path, table: Path, timeout: int, jobs: int) -> None:
 
     FOLDER has a folder for each student, or notebooks with any names. Each notebook runs from top to bottom in an
     empty scratch folder, without lines that install packages. The course's own checks decide, so use the version that
-    wrote the handout. Exercises that were solved before a timeout or a crash still count.
+    wrote the handout. A cell is interrupted after half of --timeout. Exercises that were solved before a timeout or a
+    crash still count.
     """
     with needing("course check", "lab"):
         from streamweave_lab.cli.course.marking import mark_folder
@@ -81,7 +83,7 @@ def check(folder: Path, table: Path, timeout: int, jobs: int) -> None:
 @click.option(
     "--lessons",
     type=click.Path(exists=True, file_okay=False, path_type=Path),
-    help="Publish the files in this folder instead, such as a handout that you have edited.",
+    help="Publish all files in this folder instead, such as a handout that you have edited.",
 )
 def site(folder: Path, answers: bool, lessons: Path | None) -> None:
     """Build a web site that runs the lessons in the browser.
@@ -91,11 +93,9 @@ def site(folder: Path, answers: bool, lessons: Path | None) -> None:
     """
     from streamweave_lab.cli.course.site import build_site
 
-    if lessons is not None:
-        if answers:
-            raise click.UsageError("--lessons publishes its files as they are; leave --answers out")
-        if folder.resolve().is_relative_to(lessons.resolve()):
-            raise click.UsageError(f"the site would publish itself; give --to a folder outside {lessons}")
+    if lessons is not None and folder.resolve().is_relative_to(lessons.resolve()):
+        raise click.UsageError(f"the site would publish itself; give --to a folder outside {lessons}")
     build_site(folder, answers=answers, lessons=lessons)
     say(f'{folder} has the site. To try it, run: python -m http.server --bind 127.0.0.1 --directory "{folder}"')
-    say("Then open http://127.0.0.1:8000")
+    first = min(folder.glob("files/*.ipynb"), default=None)
+    say("Then open http://127.0.0.1:8000/lab/index.html" + (f"?path={quote(first.name)}" if first else ""))

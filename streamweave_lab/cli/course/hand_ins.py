@@ -75,7 +75,7 @@ def _read_hand_in(folder: Path, path: Path) -> HandIn | None:
 def _with_checks(path: Path, cells: list[tuple[str, str]], lesson: Path) -> HandIn:
     """Return the hand-in with its steps.
 
-    A check runs wherever the student has kept it. It also runs before the next unchanged cell of the lesson, or at the
+    A check runs wherever the student has kept it. It also runs before the next unchanged cell of the lesson, and at the
     end, because it may be deleted or edited, or the solution may stand below it.
     """
     texts = [text for _, text in _cells(lesson)]
@@ -90,7 +90,7 @@ def _with_checks(path: Path, cells: list[tuple[str, str]], lesson: Path) -> Hand
             steps.append(checks[place])
         elif kind == "code":
             steps.append(Step(f"cell {number}", _INSTALLS.sub(r"\1pass", text)))
-    without_repeats = [step for step, _ in groupby([*steps, *waiting.values()])]
+    without_repeats = [step for step, _ in groupby([*steps, *checks.values()])]
     notes = [f"{check.place} was changed or deleted" for check in checks.values() if ("code", check.code) not in cells]
     return HandIn(path, lesson.stem, without_repeats, dict.fromkeys(range(1, len(checks) + 1)), notes)
 

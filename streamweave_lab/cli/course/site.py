@@ -22,11 +22,12 @@ from typing import Any
 from packaging.utils import parse_wheel_filename
 
 from streamweave_lab.cli.bundle.wheel import wheel_of
-from streamweave_lab.cli.course.handout import write_handout
+from streamweave_lab.cli.course.handout import has_tag, write_handout
 from streamweave_lab.cli.errors import LoadError
 from streamweave_lab.cli.output import say
 from streamweave_lab.errors import MissingExtraError, StreamweaveError
 from streamweave_lab.installation import PACKAGE, install_command
+from streamweave_lab.showing import printable_line, some_of
 
 _PACKAGES = Path(__file__).with_name("browser-packages.txt")
 _BUILDERS = (
@@ -47,10 +48,10 @@ def build_site(folder: Path, *, answers: bool = False, lessons: Path | None = No
 
     An earlier site is replaced, but other files beside it stay. If the build fails, the folder is unchanged.
 
-    Raises: LoadError if the folder has something else; StreamweaveError if a download or the build fails; OSError.
+    Raises: LoadError if it would replace other files, or publish answers without `answers`;
+    StreamweaveError if a download or the build fails; OSError.
     """
-    if any(folder.glob("[!.]*")) and not any(folder.glob(f"wheels/{PACKAGE}-*.whl")):
-        raise LoadError(f"{folder} has files, and is not a site of the course; name a new folder with --to")
+    _check_is_free(folder, ["index.html"])  # the usual clash, before a minute of work
     if find_spec("pip") is None:
         raise LoadError(f"course site needs pip: {install_command('pip')}")
     with TemporaryDirectory() as name:
@@ -59,13 +60,35 @@ def build_site(folder: Path, *, answers: bool = False, lessons: Path | None = No
         if lessons is None:
             write_handout(scratch / "project" / "files", answers=answers)
         else:
-            shutil.copytree(lessons, scratch / "project" / "files", ignore=shutil.ignore_patterns(".*"))
+            _copy_lessons(lessons, scratch / "project" / "files", answers=answers)
         site = _build(scratch)
+        _check_is_free(folder, [entry.name for entry in site.glob("[!.]*")])
         folder.mkdir(parents=True, exist_ok=True)
         for entry in site.iterdir():
             if (folder / entry.name).is_dir():
                 shutil.rmtree(folder / entry.name)
             shutil.move(entry, folder / entry.name)
+
+
+def _check_is_free(folder: Path, names: list[str]) -> None:
+    taken = [name for name in names if (folder / name).exists()]
+    if taken and not any(folder.glob(f"wheels/{PACKAGE}-*.whl")):
+        raise LoadError(f"the site would replace {some_of(taken, 5)} in {folder}; name another folder with --to")
+
+
+def _copy_lessons(lessons: Path, files: Path, *, answers: bool) -> None:
+    """Copy a teacher's folder without its hidden files, and say what becomes public."""
+    shutil.copytree(lessons, files, ignore=shutil.ignore_patterns(".*"))
+    for copy in sorted(files.rglob("*.ipynb")):
+        original = lessons / copy.relative_to(files)
+        try:
+            has_answers = any(has_tag(cell, "answer") for cell in json.loads(copy.read_bytes())["cells"])
+        except (ValueError, KeyError, TypeError) as error:
+            raise LoadError(f"{original} is not a valid notebook; repair or remove it") from error
+        if has_answers and not answers:
+            raise LoadError(f"{original} has answers; remove it, or publish them with --answers")
+    names = ", ".join(sorted(entry.name for entry in files.iterdir()))
+    say(printable_line(f"The site publishes everything in {lessons}: {names}"), err=True)
 
 
 def _repack(wheels: Path) -> None:

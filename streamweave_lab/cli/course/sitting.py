@@ -10,6 +10,7 @@ import asyncio
 import json
 import os
 from contextlib import suppress
+from math import ceil
 from pathlib import Path
 from subprocess import DEVNULL
 from tempfile import TemporaryDirectory
@@ -49,6 +50,8 @@ class _Client(NotebookClient):
         reply: dict[str, Any] = {}
         self.on_cell_error = lambda execute_reply, **_: reply.update(execute_reply["content"])
         await self.async_execute_cell(self.nb.cells[0], 0)
+        if reply.get("ename") == "KeyboardInterrupt":
+            reply["evalue"] = f"a cell is interrupted after {self.timeout} s"
         return cut_to(f"{reply['ename']}: {reply['evalue']}", 200) if reply else ""
 
 
@@ -60,10 +63,11 @@ class Sitting:
         self._place = "the start of the kernel"
         # Without folders to search, only the kernel of this Python is found.
         self._kernel = AsyncKernelManager(kernel_spec_manager=KernelSpecManager(kernel_dirs=[]))
-        self._client = _Client(new_notebook(), km=self._kernel, allow_errors=True)
+        self._client = _Client(new_notebook(), km=self._kernel, allow_errors=True, interrupt_on_timeout=True)
 
     async def run(self, seconds: float) -> None:
         """Run the steps for at most `seconds`. No process is left, also if this is cancelled."""
+        self._client.timeout = ceil(seconds / 2)  # so that the exercises after an endless loop are checked too
         with TemporaryDirectory(ignore_cleanup_errors=True) as scratch:
             # This is a task of its own, because nbclient takes a cancellation for the death of the kernel.
             work = asyncio.create_task(self._try_steps(Path(scratch)))
@@ -102,7 +106,9 @@ class Sitting:
                 if error := await self._client.error_of(step.code):
                     self._hand_in.notes.append(f"{step.place} raised {error}")
             elif verdicts[step.exercise] != Verdict(True):
-                verdicts[step.exercise] = await self._check(step, scratch / "verdicts.json")
+                verdict = await self._check(step, scratch / "verdicts.json")
+                if verdict.is_solved or verdicts[step.exercise] is None:  # later cells may have reused its names
+                    verdicts[step.exercise] = verdict
 
     async def _check(self, step: Step, file: Path) -> Verdict:
         for code in (_BEFORE_CHECK, step.code, _AFTER_CHECK.format(file=str(file))):

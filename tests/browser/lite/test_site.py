@@ -129,9 +129,10 @@ def test_another_lesson_stops_with_one_line_at_its_first_cell_that_needs_a_compu
 
 @pytest.mark.long
 def test_a_second_build_has_only_the_teachers_lessons_and_keeps_other_files(tmp_path):
+    (tmp_path / "site").mkdir()
+    (tmp_path / "site" / "CNAME").write_text("example.org")
     build(tmp_path / "site", "--answers")
     assert "<summary>Answer" in (tmp_path / "site" / "files" / LESSONS[0]).read_text(encoding="utf-8")
-    (tmp_path / "site" / "CNAME").write_text("example.org")
     (tmp_path / "mine").mkdir()
     nbformat.write(nbformat.v4.new_notebook(), tmp_path / "mine" / "own.ipynb")
     build(tmp_path / "site", "--lessons", tmp_path / "mine")

@@ -162,7 +162,8 @@ x = sw.Graph("g", sw.Replay("rows", [{}]) >> sw.Map("price", price) >> sw.Count(
 )
 def test_what_was_solved_before_a_crash_or_the_timeout_counts_and_no_process_is_left(folder, tmp_path, trouble, note):
     child = CHILD.format(file=str(tmp_path / "pids"), apart="ran out" in note)
-    save(folder / "a.ipynb", TITLE, solution(1), check_of(1), child + trouble)
+    deaf = "import signal; signal.signal(signal.SIGINT, signal.SIG_IGN)\n"
+    save(folder / "a.ipynb", TITLE, solution(1), check_of(1), child + deaf + trouble)
     (row,) = marked(folder, "--timeout", "12")
     assert marks(row) == ["solved", *["not checked"] * 3]
     assert note in row["notes"]
@@ -197,3 +198,12 @@ def test_the_answers_of_a_real_lesson_get_all_marks_and_its_starters_none(tmp_pa
     save(tmp_path / "in/a.ipynb", *(next(answers) if has_tag(cell, "exercise") else cell for cell in cells))
     save(tmp_path / "in/b.ipynb", *cells)
     assert [set(marks(row)) for row in marked(tmp_path / "in", "--jobs", "2")] == [{"solved"}, {"not solved"}]
+
+
+@pytest.mark.long
+def test_solutions_after_an_endless_check_and_at_the_very_end_count(folder):
+    endless = "def x():\n    while True: pass"
+    save(folder / "a.ipynb", TITLE, endless, heading(2), solution(2), check_of(2), heading(4), solution(3))
+    (row,) = marked(folder, "--timeout", "40")
+    assert marks(row) == ["not solved", "solved", "solved", "not solved"]
+    assert "20 s" in row["reason 1"]

@@ -3,6 +3,8 @@
 import pytest
 from click.testing import CliRunner
 
+from streamweave_lab.cli.course.handout import lessons
+from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import main
 
 
@@ -18,11 +20,19 @@ def test_a_folder_with_other_files_is_refused(tmp_path):
     assert [path.read_text() for path in tmp_path.iterdir()] == ["mine"]
 
 
-def test_a_site_inside_its_lessons_and_answers_for_own_lessons_are_refused(tmp_path):
-    (lessons := tmp_path / "class").mkdir()
-    assert site("--to", lessons / "site", "--lessons", lessons).exit_code == 2
-    assert site("--to", tmp_path / "site", "--lessons", lessons, "--answers").exit_code == 2
-    assert list(tmp_path.rglob("*")) == [lessons]
+def test_a_site_inside_its_lessons_is_refused(tmp_path):
+    assert site("--to", tmp_path / "site", "--lessons", tmp_path).exit_code == 2
+
+
+@pytest.mark.costly
+@pytest.mark.parametrize("content", [lessons()[0].read_bytes(), b"{"], ids=["answers", "broken"])
+def test_a_teachers_notebook_that_has_answers_or_is_broken_is_named_and_not_published(tmp_path, content):
+    notebook = tmp_path / "class" / "mine.ipynb"
+    notebook.parent.mkdir()
+    notebook.write_bytes(content)
+    result = site("--to", tmp_path / "site", "--lessons", notebook.parent)
+    assert str(notebook) in result.stderr
+    assert not (tmp_path / "site").exists()
 
 
 @pytest.mark.systems
@@ -32,6 +42,6 @@ def test_a_build_without_a_registry_names_the_package_and_keeps_the_earlier_site
     wheel.touch()
     monkeypatch.setenv("PIP_NO_INDEX", "1")
     result = site("--to", tmp_path)
-    assert result.exit_code == 1
+    assert result.exit_code == Exit.FAILED
     assert "jupyterlite-core" in result.stderr
     assert sorted(tmp_path.rglob("*")) == [wheel.parent, wheel]
