@@ -65,6 +65,7 @@ def site(tmp_path_factory):
 def solve(book):
     """Run all cells with the answers typed in, and look at each widget. Return the cells that have one."""
     cells = cells_of(book)
+    assert "Download" in cells[0]["source"]
     assert not tagged(cells, "answer")
     assert not any(cell.get("outputs") for cell in cells)
     type_the_answers(book)
