@@ -36,9 +36,9 @@ def install_command(*arguments: str) -> str:
     return " ".join(map(_quoted, (*command, *arguments)))
 
 
-def install_magic(requirement: str) -> str:
-    """Return a notebook's line that installs a requirement for its kernel, which may be on another machine."""
-    return " ".join(("%pip", "install", "-q", f'"{requirement}"'))
+def install_magic(extra: str, wheel_url: str) -> str:
+    """Return a notebook's line that installs this package from a wheel, and so not from a package index."""
+    return " ".join(("%pip", "install", "-q", f'"{PACKAGE}[{extra}] @ {wheel_url}"'))
 
 
 def extra_command(extra: str) -> str:

@@ -71,7 +71,7 @@ def install_cell(site_url: str) -> dict[str, Any]:
         "metadata": {},
         "execution_count": None,
         "outputs": [],
-        "source": install_magic(f"streamweave_lab[lessons] @ {wheel}"),
+        "source": install_magic("lessons", wheel),
     }
 
 

@@ -3,6 +3,7 @@
 import socket
 import subprocess
 import sys
+from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
 from threading import Lock
@@ -14,6 +15,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.cli.exit_codes import Exit
+from streamweave_lab.connectors.web.push.socket_client import connected
 from streamweave_lab.errors import RunFailedError, ServerError
 from streamweave_lab.ops.logs.records import message
 from tests.systems.mqtt.runs import events, failure, got, running, until
@@ -93,6 +95,21 @@ def test_each_websocket_has_a_new_header_and_new_first_messages(sockets, is_sink
         failure(run)
     assert seen[:2] == ["Bearer hush-hush-1 hush-hush-2", "Bearer hush-hush-3 hush-hush-4"]
     assert "hush" not in f"{run.failure} {run.status()}"
+
+
+@pytest.mark.systems
+def test_a_sink_connects_again_if_the_server_closes_right_after_the_login(sockets, monkeypatch):
+    @contextmanager
+    def already_closed(*arguments, **options):
+        with connected(*arguments, **options) as connection:
+            connection.recv_events_thread.join()
+            yield connection
+
+    monkeypatch.setattr("streamweave_lab.connectors.web.push.socket_destination.connected", already_closed)
+    codes = iter([1001, 4001])
+    address = sockets(lambda connection: connection.close(next(codes, 4001))).address
+    with running(sw.Graph("g", sw.Replay("in", [1]) >> c.WebSocketOut("out", address))) as run:
+        assert "code 4001" in failure(run)
 
 
 class Shop(sw.Config):

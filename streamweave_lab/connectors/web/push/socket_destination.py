@@ -90,7 +90,8 @@ class SocketDestination:
             pings = {"ping_interval": server.timeout / 3, "ping_timeout": server.timeout}
             # The greetings are the messages that the user wants sent first on each connection.
             self._connection = self._exit_stack.enter_context(connected(server, greetings, **pings))
-            self._connection.socket.settimeout(server.timeout)  # or a server that stops reading holds `send` for ever
+            with suppress(OSError):  # the server has closed it already, which `send` reports
+                self._connection.socket.settimeout(server.timeout)  # or a server that stops reading holds `send`
             self._connected_at = SYSTEM_CLOCK.now()
             name = f"answers to {self._sink.name}"
             Thread(target=_discard_incoming, args=(self._connection,), name=name, daemon=True).start()
