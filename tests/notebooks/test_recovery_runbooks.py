@@ -97,7 +97,8 @@ async def test_no_runbook_changes_a_healthy_run(drill, capsys):
 async def test_a_wrong_address_or_log_command_gets_no_service_started(drill, capsys, monkeypatch):
     monkeypatch.setattr(incident_module, "WAIT_SECONDS", 0)
     await drill.start()
-    wrong = {"url": f"http://127.0.0.1:{drill.reserve_port()}", "steady_seconds": 5, "watch_seconds": 5}
+    # A log holds back repeated events for up to 10 s, so a shorter watch may see no new line.
+    wrong = {"url": f"http://127.0.0.1:{drill.reserve_port()}", "steady_seconds": 12, "watch_seconds": 12}
     for name in ("it_starts_again_and_again", "the_service_is_down"):
         await follow(name, drill, **wrong, store="")
         assert "Its log grows" in capsys.readouterr().out
