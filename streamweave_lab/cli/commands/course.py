@@ -89,7 +89,7 @@ def site(folder: Path, answers: bool, lessons: Path | None) -> None:
     """Build a web site that runs the lessons in the browser.
 
     Any web server can serve it, and students install nothing. The build downloads JupyterLite and Pyodide with pip and
-    npm. An earlier site in the folder is replaced.
+    npm. An earlier site in the folder is replaced, unless you have added or edited files inside it.
     """
     from streamweave_lab.cli.course.site import build_site
 

@@ -23,11 +23,12 @@ from packaging.utils import parse_wheel_filename
 
 from streamweave_lab.cli.bundle.wheel import wheel_of
 from streamweave_lab.cli.course.handout import has_tag, write_handout
+from streamweave_lab.cli.course.site_folder import check_replaceable, move_site
 from streamweave_lab.cli.errors import LoadError
 from streamweave_lab.cli.output import say
 from streamweave_lab.errors import MissingExtraError, StreamweaveError
 from streamweave_lab.installation import PACKAGE, install_command
-from streamweave_lab.showing import printable_line, some_of
+from streamweave_lab.showing import printable_line
 
 _PACKAGES = Path(__file__).with_name("browser-packages.txt")
 _BUILDERS = (
@@ -53,10 +54,10 @@ def build_site(folder: Path, *, answers: bool = False, lessons: Path | None = No
 
     An earlier site is replaced, but other files beside it stay. If the build fails, the folder is unchanged.
 
-    Raises: LoadError if it would replace other files, or publish answers without `answers`;
+    Raises: LoadError if it would replace a file that no build wrote, or publish answers without `answers`;
     StreamweaveError if a download or the build fails; OSError.
     """
-    _check_is_free(folder, ["index.html"])  # the usual clash, before a minute of work
+    check_replaceable(folder, ["index.html", "files"])  # the usual clashes, before a minute of work
     if find_spec("pip") is None:
         raise LoadError(f"course site needs pip: {install_command('pip')}")
     with TemporaryDirectory() as name:
@@ -67,19 +68,7 @@ def build_site(folder: Path, *, answers: bool = False, lessons: Path | None = No
         else:
             _copy_lessons(lessons, scratch / "project" / "files", answers=answers)
         _add_browser_note(scratch / "project" / "files")
-        site = _build(scratch)
-        _check_is_free(folder, [entry.name for entry in site.glob("[!.]*")])
-        folder.mkdir(parents=True, exist_ok=True)
-        for entry in site.iterdir():
-            if (folder / entry.name).is_dir():
-                shutil.rmtree(folder / entry.name)
-            shutil.move(entry, folder / entry.name)
-
-
-def _check_is_free(folder: Path, names: list[str]) -> None:
-    taken = [name for name in names if (folder / name).exists()]
-    if taken and not any(folder.glob(f"wheels/{PACKAGE}-*.whl")):
-        raise LoadError(f"the site would replace {some_of(taken, 5)} in {folder}; name another folder with --to")
+        move_site(_build(scratch), folder)
 
 
 def _copy_lessons(lessons: Path, files: Path, *, answers: bool) -> None:
