@@ -21,6 +21,7 @@ from streamweave_lab.showing import cut_to, printable_line
 
 _BEFORE_FORMULA = re.compile(r"""(?:^|(?<=;))(?=[\s"]*[=+@＝＋－＠-])""")
 """Matches where a spreadsheet would see a formula begin. In many countries it splits cells at semicolons."""
+_ENDING = re.compile(r"\.ipynb(\.\w+)?$", re.IGNORECASE)
 
 
 def mark_folder(folder: Path, table: Path, *, seconds: float, jobs: int) -> None:
@@ -65,7 +66,7 @@ async def _mark_all(hand_ins: list[HandIn], file: TextIO, seconds: float, jobs: 
 
 def _row(hand_in: HandIn) -> dict[str, object]:
     row: dict[str, object] = {
-        "student": hand_in.path.parts[0].removesuffix(".ipynb"),
+        "student": _ENDING.sub("", hand_in.path.parts[0]),
         "file": hand_in.path.as_posix(),
         "notes": "; ".join(hand_in.notes),
     }

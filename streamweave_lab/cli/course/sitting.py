@@ -24,12 +24,17 @@ from nbclient.exceptions import DeadKernelError
 from nbformat.v4 import new_code_cell, new_notebook
 
 from streamweave_lab.cli.course.hand_ins import HandIn, Step
+from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.examples.exercises import Verdict
 from streamweave_lab.showing import cut_to
 
-_SILENCE = """exec('''
-import os, sys
+_PREPARE = """exec('''
+import asyncio, os, sys
 sys.stdout = sys.stderr = open(os.devnull, "w", encoding="utf-8")
+
+def wake():  # ipykernel interrupts a cell that awaits only when its loop wakes
+    asyncio.get_running_loop().call_later(0.5, wake)
+wake()
 ''', {})"""
 _BEFORE_CHECK = """from streamweave_lab.examples.exercises import VERDICTS as _verdicts, exercise, expect
 _verdicts.clear()"""
@@ -49,8 +54,10 @@ class _Client(NotebookClient):
         self.nb.cells = [new_code_cell(code)]
         reply: dict[str, Any] = {}
         self.on_cell_error = lambda execute_reply, **_: reply.update(execute_reply["content"])
+        began = SYSTEM_CLOCK.now()
         await self.async_execute_cell(self.nb.cells[0], 0)
-        if reply.get("ename") == "KeyboardInterrupt":
+        is_overdue = self.timeout is not None and SYSTEM_CLOCK.now() - began >= self.timeout
+        if reply and is_overdue:  # the error's own text does not say why
             reply["evalue"] = f"a cell is interrupted after {self.timeout} s"
         return cut_to(f"{reply['ename']}: {reply['evalue']}", 200) if reply else ""
 
@@ -98,7 +105,7 @@ class Sitting:
             cwd=str(scratch / "work"), env=environment, stdout=DEVNULL, stderr=DEVNULL
         )
         await self._client.async_start_new_kernel_client()
-        await self._client.error_of(_SILENCE)
+        await self._client.error_of(_PREPARE)
         verdicts = self._hand_in.verdicts
         for step in self._hand_in.steps:
             self._place = step.place

@@ -107,6 +107,12 @@ def test_what_cannot_be_run_gets_a_row_and_hidden_files_get_none(folder):
     assert all(row["notes"] and not row["solved"] for row in rows)
 
 
+def test_a_student_is_named_without_the_endings_of_a_notebook(folder):
+    for name in ("a.ipynb", "b.IPYNB", "c.ipynb.json", "d.e.ipynb"):
+        save(folder / name)
+    assert [row["student"] for row in marked(folder)] == ["a", "b", "c", "d.e"]
+
+
 def test_names_stay_text_in_the_file_and_in_the_terminal(folder, monkeypatch):
     monkeypatch.setattr("streamweave_lab.cli.output.on_terminal", lambda: True)
     names = {"\t@a": "' @a", "=1+1": "'=1+1", "[red]é": "[red]é", "a\x1b[2J\n": "a [2J ", "b;-1": "b;'-1"}
@@ -198,6 +204,14 @@ def test_the_answers_of_a_real_lesson_get_all_marks_and_its_starters_none(tmp_pa
     save(tmp_path / "in/a.ipynb", *(next(answers) if has_tag(cell, "exercise") else cell for cell in cells))
     save(tmp_path / "in/b.ipynb", *cells)
     assert [set(marks(row)) for row in marked(tmp_path / "in", "--jobs", "2")] == [{"solved"}, {"not solved"}]
+
+
+@pytest.mark.long
+def test_a_cell_that_awaits_without_end_is_said_to_be_interrupted(folder):
+    save(folder / "a.ipynb", TITLE, "import asyncio; await asyncio.Future()", solution(1), check_of(1))
+    (row,) = marked(folder, "--timeout", "40")
+    assert marks(row)[0] == "solved"
+    assert re.search("cell 2 raised .*interrupted after 20 s", row["notes"])
 
 
 @pytest.mark.long
