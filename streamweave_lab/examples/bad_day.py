@@ -10,9 +10,10 @@ from __future__ import annotations
 import asyncio
 import warnings
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import redirect_stderr
 from datetime import UTC, datetime, timedelta
+from functools import cache, partial
 from io import StringIO
 from itertools import count, islice
 from random import Random
@@ -43,17 +44,28 @@ _BANK_CHANGES_AT = 250
 _APP_CHANGES_AT = 400
 """The number of an order. Forty seconds are enough to press Compare first."""
 _CHECKED_DAY = datetime(2024, 6, 1, tzinfo=UTC)
-_CHECKED_ORDERS = 600
+_CHECKED_ITEMS = 600
+_GIFT_CENTS = 5000
 
 
 def feeds() -> tuple[sw.Replay[Row], ...]:
-    """Return the sources `parcels`, `clicks`, `orders` and `payments` of a day that begins now. They serve one run."""
-    opened = datetime.fromtimestamp(int(SYSTEM_CLOCK.wall()), UTC) - _TIME_TO_PAY  # no payment is from the future
+    """Return the sources `parcels`, `clicks`, `orders` and `payments`. They serve one run.
+
+    Their day begins when the first item is read, so that a slow start does not make the data old.
+    """
+
+    @cache
+    def opened() -> datetime:
+        return datetime.fromtimestamp(int(SYSTEM_CLOCK.wall()), UTC) - _TIME_TO_PAY  # no payment is from the future
+
+    def once_opened(feed: Callable[[datetime], Iterator[Row]]) -> Iterator[Row]:
+        yield from feed(opened())
+
     return (
-        _source("parcels", _parcels(opened)),
-        _source("clicks", _clicks(opened, _GAP)),
-        _source("orders", _orders(opened)),
-        _source("payments", _payments(_orders(opened))),
+        _source("parcels", once_opened(_parcels)),
+        _source("clicks", once_opened(partial(_clicks, gap=_GAP))),
+        _source("orders", once_opened(_orders)),
+        _source("payments", _payments(once_opened(_orders))),
     )
 
 
@@ -67,13 +79,13 @@ async def ask_post_office(parcel: Row) -> Row:
 
 async def ask_courier(parcel: Row) -> Row:
     """Return the parcel with the `label` for its town."""
-    await asyncio.sleep(0.5)
+    await asyncio.sleep(0.45)  # so the fewest calls that pass the check also keep up on a real clock
     return {**parcel, "label": _label(parcel["parcel"], parcel["town"])}
 
 
 def check_warehouse(part: sw.Part) -> None:
     """Check that each parcel with a known postcode gets its label in time. Raises: AssertionError."""
-    parcels = [*islice(_parcels(_CHECKED_DAY), 300)]
+    parcels = [*islice(_parcels(_CHECKED_DAY), _CHECKED_ITEMS)]
     run = _run(part, _source("parcels", parcels) >> part, part.error >> sw.Count("set_aside"))
     wanted = [_label(each["parcel"], _TOWNS[each["postcode"]]) for each in parcels if each["postcode"] in _TOWNS]
     _compare("labels", [each.get("label") for each in _sent(run, "labels")], wanted)
@@ -96,7 +108,7 @@ def check_website(part: sw.Part) -> None:
 
 def check_accounts(part: sw.Part) -> None:
     """Check that each order is reported as paid or as unpaid, whichever is true. Raises: AssertionError."""
-    orders = [*islice(_orders(_CHECKED_DAY), _CHECKED_ORDERS)]
+    orders = [*islice(_orders(_CHECKED_DAY), _CHECKED_ITEMS)]
     payments = [*_payments(orders)]
     run = _run(part, _source("orders", orders) >> part.orders, _source("payments", payments) >> part.payments)
     unpaid = {each["order"] for each in orders if not _is_paid(each)}
@@ -106,16 +118,22 @@ def check_accounts(part: sw.Part) -> None:
 
 
 def check_sales(part: sw.Part) -> None:
-    """Check that the revenue of each category is right to the cent. Raises: AssertionError."""
-    orders = [*islice(_orders(_CHECKED_DAY), _CHECKED_ORDERS)]
-    rows = _sent(_run(part, _source("orders", orders) >> part), "revenue")
+    """Check the revenue of each category to the cent, the gifts, and the part's rule. Raises: AssertionError."""
+    orders = [*islice(_orders(_CHECKED_DAY), _CHECKED_ITEMS)]
+    run = _run(part, _source("orders", orders) >> part)
+    rows = _sent(run, "revenue")
     categories = {each["product"]: each["category"] for each in CATALOGUE}
     for category in sorted({*categories.values()}):
         sold = [each for each in orders if categories[each["product"]] == category]
-        taken = sum(each["quantity"] * _CENTS[each["product"]] for each in sold) / 100
+        taken = sum(map(_cents_of, sold)) / 100
         reported = sum(each["euros"] for each in rows if each["category"] == category)
         if round(reported, 2) != taken:
             raise AssertionError(f"The report has {reported:,.2f} euros for {category}, and the till has {taken:,.2f}.")
+    large = [each["order"] for each in orders if _cents_of(each) >= _GIFT_CENTS]
+    _compare("gifts", [each["order"] for each in _sent(run, "gifts")], large)
+    rules = [rule for node in run.status().nodes for rule in node.rules or ()]
+    if any(rule.broken for rule in rules if rule.name == "usual_total"):
+        raise AssertionError("The results are right, but the rule usual_total still breaks. Put your cure before it.")
 
 
 def _parcels(opened: datetime) -> Iterator[Row]:
@@ -150,6 +168,10 @@ def _orders(opened: datetime) -> Iterator[Row]:
             "quantity": random.randint(1, 3),
             "price": _CENTS[product] if client == "app 2" else _CENTS[product] / 100,
         }
+
+
+def _cents_of(order: Row) -> int:
+    return int(order["quantity"]) * _CENTS[order["product"]]
 
 
 def _payments(orders: Iterable[Row]) -> Iterator[Row]:

@@ -2,12 +2,15 @@
 
 import asyncio
 import re
+import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import nbformat
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.examples import bad_day
 from streamweave_lab.testing.loop import run_virtual
 
 CELLS = nbformat.read(Path(__file__).parents[2] / "notebooks" / "teach" / "12_a_bad_day.ipynb", 4).cells
@@ -22,6 +25,7 @@ STARTERS = tagged("exercise")
 ANSWERS = [re.search(r"(?s)```python\n(.*?)```", each)[1] for each in tagged("answer")]
 PER_VISIT = 'sw.Reduce("per_visit", {"clicks": sw.count()}, key="visit")'
 PRICE = 'sw.col("price")'
+LATE_CURE = 'sw.Assign("cure", total=lambda r: r["total"] / (100 if r["client"] == "app 2" else 1))'
 
 CURES = {
     "just enough calls": (1, "concurrency=2", "concurrency=5"),
@@ -93,6 +97,12 @@ def test_a_cheat_fails_by_its_results(verdict, cheat):
     assert re.match(r"not yet\. (?!It raised)", verdict(*edited(*CHEATS[cheat])))
 
 
+def test_a_cure_that_comes_too_late_is_told_what_is_still_wrong(verdict):
+    assert "Of the gifts" in verdict(*edited(4, ">> per_category", f">> {LATE_CURE} >> per_category"))
+    for_both = f">> (cure := {LATE_CURE}) >> per_category, cure >>"
+    assert "usual_total still breaks" in verdict(*edited(4, ">> per_category,\n    plausible >>", for_both))
+
+
 def test_a_mistake_in_a_cure_is_named(verdict):
     assert "prize" in verdict(*edited(4, '"price"', '"prize"'))
     assert "no output 'unpaid'" in verdict(*edited(3, '"unpaid"', '"open"'))
@@ -104,6 +114,14 @@ def test_a_report_with_fixed_keys_does_not_look_like_a_leak():
         return graph.run_to_end().status().node("report").state_bytes
 
     assert size_after(5000) < 1.25 * size_after(500)
+
+
+def test_a_slow_start_does_not_make_the_data_old(monkeypatch):
+    parcels = bad_day.feeds()[0]
+    an_hour_later = time.time() + 3600
+    monkeypatch.setattr(bad_day, "SYSTEM_CLOCK", SimpleNamespace(wall=lambda: an_hour_later))
+    first = sw.Graph("shop", parcels >> sw.Take("first", 1) >> sw.Collect("out")).run_to_end()["out"].items[0]
+    assert 0 <= an_hour_later - first["at"].timestamp() <= 2
 
 
 async def troubles_after(seconds, parts):
