@@ -48,7 +48,7 @@ class Pictures:
         if description.fields or port not in self._latest:
             self._latest[port] = description
         elif self._latest[port].fields:
-            summary += " This was seen before."
+            summary += " These figures are from earlier items."
         latest = self._latest[port]
         held, held_at = self._held.get(port, (None, None))
         is_compared = held is not None and held is not latest and min(held.seen, latest.seen) >= FEWEST_ITEMS

@@ -62,7 +62,7 @@ class Seen(NamedTuple):
 def seen_text(seen: int, passed: int, seconds: float) -> str:
     """Return a sentence that says whether a look has seen all items."""
     if not passed:
-        return f"No item has passed in {duration(seconds)}." if seconds >= 1 else "No item has passed yet."
+        return f"No item has passed in {duration(seconds)}." if seconds >= 1 else "No new item has passed yet."
     items = f"{how_many(passed, 'item')} in {duration(seconds)}"
     return f"A sample: {seen:,} of {items}." if seen < passed else f"{items}, none left out."
 
