@@ -10,6 +10,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.connectors import CSV
+from streamweave_lab.engine.core.runners.node import NodeRunner
 from tests.on_shards import warned_of_order
 
 pytestmark = pytest.mark.filterwarnings("ignore:run 'g':RuntimeWarning")
@@ -65,6 +66,26 @@ def test_each_lag_of_the_table_keeps_what_plain_python_says(tmp_path, options):
     check_bars(found)
     assert [each.share for each in found.choices] == [kept_share(files, each.lag) for each in found.choices]
     assert job(tmp_path, lag=found.lag).run_to_end(**options).lateness().now.share >= found.share == 1
+
+
+def test_the_table_is_exact_if_a_window_takes_a_batch_of_columns_in_parts(tmp_path, monkeypatch):
+    step = NodeRunner.step
+
+    def step_as_on_a_busy_machine(runner):
+        runner.take_at_most(3)
+        return step(runner)
+
+    monkeypatch.setattr(NodeRunner, "step", step_as_on_a_busy_machine)
+    files = write(tmp_path, range(3))
+    graph = job(tmp_path)
+
+    async def lateness():
+        run = graph.start()
+        await run.done()
+        return run.lateness()
+
+    found = asyncio.run(lateness())
+    assert [each.share for each in found.choices] == [kept_share(files, each.lag) for each in found.choices]
 
 
 @pytest.mark.one_case_in(4)

@@ -368,7 +368,8 @@ class Gauge(Watcher):
         if type(batch.times) is not list or type(times) is not list:
             from streamweave_lab.engine.core.event_time.lateness.on_columns import watermarks_before  # it imports NumPy
 
-            watermarks = watermarks_before(batch, lag, times, has_all_items=has_all_items and start == 0)
+            taken = range(start, start + self._runner.taken) if has_all_items and start >= 0 else None
+            watermarks = watermarks_before(batch, lag, times, taken)
             return watermarks.tolist() if type(times) is list else watermarks
         if (
             has_all_items

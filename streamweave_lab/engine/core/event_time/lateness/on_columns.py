@@ -27,11 +27,11 @@ def seconds_of(times: Sequence[float]) -> Array:
     return times.seconds if isinstance(times, Times) else np.array(times, float)
 
 
-def watermarks_before(batch: SentBatch, lag: float, times: Sequence[float], *, has_all_items: bool) -> Array:
+def watermarks_before(batch: SentBatch, lag: float, times: Sequence[float], taken: range | None) -> Array:
     """Return the watermark before each late item, given their `times` and the source's batch that had them.
 
-    `batch.before` and `batch.after` are the source's watermarks before and after the batch. `has_all_items` says that
-    the node gets each item of that batch exactly once.
+    `batch.before` and `batch.after` are the source's watermarks before and after the batch. `taken` has the rows of
+    that batch which the node is processing, if they are known.
     """
     sent, late = seconds_of(batch.times), seconds_of(times)
     rows = np.flatnonzero(sent <= late.max())  # the rows of the batch that may be the late items
@@ -42,8 +42,10 @@ def watermarks_before(batch: SentBatch, lag: float, times: Sequence[float], *, h
     newest = np.maximum.accumulate(maxima)
     watermarks = np.clip(newest - lag, batch.before, batch.after)
     candidate_times = sent[rows]
-    if has_all_items and np.array_equal(candidate_times, late):
-        return watermarks
+    if taken is not None:
+        own = slice(*rows.searchsorted((taken.start, taken.stop)))
+        if np.array_equal(candidate_times[own], late):
+            return watermarks[own]
     # Otherwise match by time. Of several rows with the same time, the last has the highest watermark.
     order = candidate_times.argsort(kind="stable")
     last = order[candidate_times[order].searchsorted(late, "right") - 1]
