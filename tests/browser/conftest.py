@@ -36,11 +36,12 @@ def browser() -> Browser:
 
 
 @pytest.fixture
-def lab(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Lab:
+def lab(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     if not _labs:
         folder = tmp_path_factory.mktemp("lab")
         _labs.append(_opened.enter_context(Lab(folder, Path(REPOSITORY, "artifacts"), browser)))
-    return _labs[0]
+    yield _labs[0]
+    _labs[0].tidy()
 
 
 @pytest.fixture

@@ -15,6 +15,7 @@
 
 In tests use the fixture `lab` of `conftest.py`: one server for all of them. Loading JupyterLab takes most of the time
 of a test, so `open` takes the page in which another notebook was shut down, unless the test asks for a `fresh` one.
+The fixture ends the kernels and pages that a test leaves: each live console would slow all later tests.
 Cells are numbered from 0. Never wait for an idle kernel: it says idle while a cell still runs as soon as a widget's
 message was handled on a subshell.
 """
@@ -42,7 +43,7 @@ from tests.browser.notebook import Notebook
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from playwright.sync_api import Page
+    from playwright.sync_api import BrowserContext, Page
 
     from tests.browser.traffic import Traffic
 
@@ -74,6 +75,7 @@ class Lab:
         self.artifacts = artifacts
         self.browser = browser
         self._free: Page | None = None
+        self._windows: list[BrowserContext] = []
         self._folder = folder
         self._environment = environment
         self._token = secrets.token_hex(8)
@@ -156,10 +158,21 @@ class Lab:
         loaded: dict[str, Any] = json.loads((self.root / name).read_text())
         return loaded
 
+    def tidy(self) -> None:
+        """End all kernels, and close all pages but the one that is kept for the next notebook."""
+        kept = [] if self._free is None else [self._free.context]
+        for window in self._windows:
+            if window not in kept:
+                window.close()
+        self._windows = kept
+        for kernel in self.api("api/kernels"):
+            self.api(f"api/kernels/{kernel['id']}", method="DELETE")
+
     def _look(
         self, file: str, height: int, window: dict[str, Any], traffic: Traffic | None = None, place: str = ""
     ) -> Notebook:
         context = self.browser.new_context(**{"viewport": {"width": _WIDTH, "height": height}, **window})
+        self._windows.append(context)
         context.set_default_timeout(120_000)
         page = context.new_page()
         if traffic:

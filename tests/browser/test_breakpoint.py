@@ -10,7 +10,7 @@ pytestmark = pytest.mark.browser
 
 START = """
 import streamweave_lab as sw
-rows = [{"n": n, "price": -1 if n % 10 == 0 else 5, "user": {"city": "<b>Ulm</b>"}} for n in range(9000)]
+rows = [{"n": n, "price": -1 if n % 10 == 0 else 5, "user": {"city": "<b>Ulm</b>"}} for n in range(40_000)]
 sw.Graph("shop", sw.Replay("rows", rows, every=0.02) >> sw.Map("parse", dict) >> sw.Collect("out")).start()
 """
 
@@ -37,3 +37,4 @@ def test_a_breakpoint_from_the_drawer_shows_its_item_and_the_ways_on(lab: Lab) -
     expect(bar).to_contain_text("2 hits")
     bar.get_by_role("button", name="Remove breakpoint").click()
     expect(bar).to_be_hidden()
+    book.shut_down()

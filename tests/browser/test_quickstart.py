@@ -38,7 +38,11 @@ def moves(part: Locator) -> None:
 
 
 def test_a_reader_sees_the_ranking_and_refused_items_and_takes_a_change_back(lab: Lab, tmp_path: Path) -> None:
-    book = lab.open(place(find(), tmp_path).path, height=1900)  # with saved outputs, Jupyter would not trust it
+    lesson = place(find(), tmp_path).path  # with saved outputs, Jupyter would not trust it
+    # At half its speed, the year outlasts the test's time limit. A run that has ended has no buttons.
+    before, after = lesson.read_text(encoding="utf-8").split("DAY = 24 *")
+    lesson.write_text(f"{before}DAY = 12 *{after}", encoding="utf-8")
+    book = lab.open(lesson, height=1900)
     cells = json.loads(find().read_text(encoding="utf-8"))["cells"]
     pause = next(index for index, each in enumerate(cells) if TAG in each["metadata"].get("tags", ()))
     code = [index for index in range(pause) if cells[index]["cell_type"] == "code"]

@@ -43,3 +43,4 @@ def test_the_console_names_the_rate_as_the_limit_and_tunes_it(lab):
     settings.get_by_role("button", name="Apply").click()
     expect(console).to_contain_text("its rate of 100/min is the limit")
     book.screenshot("call-tuned", console)
+    book.shut_down()

@@ -67,6 +67,7 @@ def test_the_tab_data_describes_lists_compares_and_writes_rules(lab):
     picture("changed")
     drawer.get_by_role("button", name="Stop comparing").click()
     expect(drawer.locator("[data-changed]")).to_have_count(0)
+    book.shut_down()
 
 
 def test_a_console_that_is_shown_before_its_workers_have_started_has_the_tabs_rules_and_hot_keys(lab):
@@ -80,3 +81,4 @@ def test_a_console_that_is_shown_before_its_workers_have_started_has_the_tabs_ru
         console.get_by_role("tab", name=tab).click()
         console.locator(".sw-drawer").get_by_text(re.compile(text)).filter(visible=True).first.wait_for()
     book.run(1)
+    book.shut_down()

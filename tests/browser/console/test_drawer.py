@@ -21,7 +21,7 @@ pytestmark = pytest.mark.browser
 
 CELL = """
 from streamweave_lab.examples.flights import FlightsConfig, flights_graph
-run = flights_graph().start(config=FlightsConfig())
+run = flights_graph().start(config=FlightsConfig(speed=12 * 3600))  # so the year outlasts the test's time limit
 run
 """
 UNWATCHED = """

@@ -31,3 +31,4 @@ def test_the_console_says_where_rows_begin_and_what_to_write_instead(lab):
     console.get_by_role("button", name="Drain").click()
     console.locator("button[data-do='drain-now']").click()
     expect(console).to_contain_text("Drained")
+    book.shut_down()

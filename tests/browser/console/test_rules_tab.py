@@ -9,7 +9,7 @@ pytestmark = pytest.mark.browser
 
 CELL = """
 import streamweave_lab as sw
-rows = [{"id": n, "user": "<b>ann</b>", "price": [5, -3, None, "7 €", *[5] * 6][n % 10]} for n in range(9000)]
+rows = [{"id": n, "user": "<b>ann</b>", "price": [5, -3, None, "7 €", *[5] * 6][n % 10]} for n in range(40_000)]
 checks = sw.Expect("checks", has_user=sw.col("user").is_not_null(), positive=sw.col("price") > 0, at_least=0.99)
 run = sw.Graph("shop", sw.Replay("rows", rows, every=0.02) >> checks >> sw.Count("out")).start()
 run
@@ -26,3 +26,4 @@ def test_a_finding_leads_to_the_offending_item_although_the_port_broken_is_open(
     expect(console.locator(".sw-items-whole")).to_contain_text("'user': '<b>ann</b>'")
     book.screenshot("drawer-rules", of=console)
     assert findings(book.page, ".sw-drawer") == []
+    book.shut_down()
