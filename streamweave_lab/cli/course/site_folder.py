@@ -14,6 +14,8 @@ from streamweave_lab.cli.errors import LoadError
 from streamweave_lab.showing import some_of
 
 _LIST = "streamweave-site.sha256"
+_WITHOUT_CONTENT = (".DS_Store", "._*", ".directory", "Thumbs.db", "desktop.ini", ".nojekyll")
+"""Files that may be lost: file managers leave them everywhere, and the last is an empty mark for GitHub Pages."""
 
 
 def move_site(site: Path, folder: Path) -> None:
@@ -42,9 +44,9 @@ def check_replaceable(folder: Path, names: Iterable[str]) -> None:
 
 
 def _files_below(folder: Path, names: Iterable[str]) -> list[Path]:
-    """Return the files of these entries. File managers leave hidden files everywhere, so those do not count."""
+    """Return the files of these entries."""
     paths = (path for name in names for path in (folder / name, *(folder / name).rglob("*")))
-    return sorted(path for path in paths if path.is_file() and not path.name.startswith("."))
+    return sorted(path for path in paths if path.is_file() and not any(map(path.match, _WITHOUT_CONTENT)))
 
 
 def _line_of(file: Path, folder: Path) -> str:

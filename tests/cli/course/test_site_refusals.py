@@ -32,7 +32,9 @@ def earlier(tmp_path):
     return tmp_path / "site"
 
 
-@pytest.mark.parametrize("name", ["files/notes.md", "files/a.ipynb", "files/data/ü.csv", "index.html"])
+@pytest.mark.parametrize(
+    "name", ["files/notes.md", "files/.htaccess", "files/a.ipynb", "files/data/ü.csv", "index.html"]
+)
 def test_an_added_or_edited_file_of_an_earlier_site_is_named_before_the_build_and_stays(earlier, name):
     before = contents(write(earlier, {name: "mine"}))
     result = site("--to", earlier)
