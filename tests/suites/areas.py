@@ -1,0 +1,2 @@
+def tests_of(f):
+    return []

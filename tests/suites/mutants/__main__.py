@@ -1,0 +1,180 @@
+"""The command: draw the bugs, measure which tests reach them, try them, and report the survivors."""
+
+import argparse
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any
+
+from tests.suites import areas
+from tests.suites.mutants.bugs import Bug, bugs_in, sample
+from tests.suites.mutants.reach import Reach, file_of
+
+_MARKS = "not long and not browser"
+_NOT_COPIED = shutil.ignore_patterns(".git", ".venv", ".*_cache", "node_modules", "build", "artifacts")
+_KEPT = Path("build/mutants")
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser("bash tests/run mutants", description="Find bugs that no test would catch.")
+    add = parser.add_argument
+    add("paths", nargs="+", metavar="PATH", help="a folder, a file, FILE:LINE or FILE:FIRST-LAST")
+    add("--count", type=int, default=20, help="how many bugs to plant (20)")
+    add("--seed", type=int, default=0, help="another seed draws another sample (0)")
+    add("--tests", nargs="+", metavar="PATH", help="where to look for tests (those that belong to the code)")
+    add("--seconds", type=float, default=60, help="begin no further test for a bug after this time (60)")
+    add("--again", type=Path, metavar="REPORT", help="try the bugs that an earlier report lists, instead of a sample")
+    add("--processes", type=int, default=2, help="how many bugs to try at once (2)")
+    return parser
+
+
+def _python_files(path: str, pattern: str) -> list[str]:
+    """Return the files at or under a path, as the project's root names them."""
+    found = Path(path).resolve()
+    if not found.exists() or not found.is_relative_to(Path.cwd()):
+        sys.exit(f"tests/run: the project has no '{path}'. Give paths from its root, such as streamweave_lab/config.")
+    files = sorted(found.rglob(pattern)) if found.is_dir() else [found]
+    return [file.relative_to(Path.cwd()).as_posix() for file in files if file.suffix == ".py"]
+
+
+def _possible_bugs(paths: Sequence[str]) -> list[Bug]:
+    bugs = {}
+    for given in paths:
+        path, first, last = re.fullmatch(r"(.*?)(?::(\d+)(?:-(\d+))?)?", given).groups()
+        lines = range(int(first or 1), int(last or first or sys.maxsize - 1) + 1)
+        for file in _python_files(path, "*.py"):
+            bugs |= {bug.name: bug for bug in bugs_in(file, Path(file).read_bytes()) if bug.line in lines}
+    if not bugs:
+        sys.exit(f"tests/run: no bug fits into {' '.join(paths)}. Bugs are planted only inside Python functions.")
+    return [*bugs.values()]
+
+
+def _listed_in(report: Path, possible: list[Bug]) -> list[Bug]:
+    if not report.is_file():
+        sys.exit(f"tests/run: there is no report '{report}'. The last one is {_KEPT / 'survivors.txt'}.")
+    names = set(re.findall(r"\[([0-9a-f]{10})\]", report.read_text(encoding="utf-8")))
+    bugs = [bug for bug in possible if bug.name in names]
+    if len(bugs) < len(names):
+        print(f"{len(names) - len(bugs)} bugs of {report} are in other paths, or their code has changed.")
+    return bugs
+
+
+@contextmanager
+def _pytest_in(copy: Path, *arguments: str, **options: Any) -> Iterator[subprocess.Popen[bytes]]:
+    """Start pytest in a copy, with temporary files beside it. The package is that of the copy in all processes."""
+    temporary = copy.with_name(f"{copy.name}t")  # short, because the path of a socket must be
+    temporary.mkdir(exist_ok=True)
+    environ = os.environ | {"PYTHONPATH": str(copy), "TMPDIR": str(temporary)}
+    command = [sys.executable, "-m", "pytest", "-q", "--tb=no", "-m", _MARKS, f"--basetemp={temporary}/p", *arguments]
+    with subprocess.Popen(command, cwd=copy, env=environ, stdin=subprocess.DEVNULL, **options) as process:
+        try:
+            yield process
+        finally:
+            process.send_signal(signal.SIGINT)
+
+
+def _measure(copy: Path, sources: list[str], test_files: list[str], processes: int) -> Reach:
+    folder = (_KEPT / "reach").resolve()
+    folder.mkdir(parents=True, exist_ok=True)
+    reach = Reach(folder, copy, sources)
+    if missing := [file for file in test_files if not reach.load(file)]:
+        print(f"Measuring which lines the tests of {len(missing)} files reach. {_KEPT} keeps that.", flush=True)
+        options = ["-p", "tests.suites.mutants.reach", f"--reach-into={folder}", *(f"--reach-of={s}" for s in sources)]
+        if min(processes, len(missing)) > 1:
+            options += ["-n", str(processes), "--dist", "loadfile"]
+        with _pytest_in(copy, *options, *missing) as process:
+            if process.wait() not in (0, 1, 5):  # passed, failed, or there are no tests
+                sys.exit("tests/run: pytest could not run the tests, and says why above.")
+        for file in missing:
+            reach.load(file)
+    return reach
+
+
+def _try(copies: list[Path], bugs: list[Bug], reach: Reach, seconds: float) -> Iterator[dict[str, Any]]:
+    """Yield the result of each bug, as it comes."""
+    test_files = sorted({file_of(test) for bug in bugs for test in reach.tests_for(bug)})
+    plan, results, log = (copies[0].with_name(name) for name in ("plan", "results", "log"))
+    kept = str((_KEPT / "reach").resolve())
+    plan.write_text(
+        json.dumps({"bugs": [*map(asdict, bugs)], "reach": kept, "test_files": test_files, "seconds": seconds})
+    )
+    results.touch()
+    with ExitStack() as stack:
+        lines, output = stack.enter_context(results.open()), stack.enter_context(log.open("w"))
+        arguments = ["-p", "tests.suites.mutants.trials", f"--trials={plan}", *test_files]
+        running = [stack.enter_context(_pytest_in(c, *arguments, stdout=output, stderr=output)) for c in copies]
+        for process in running:
+            while process.poll() is None:
+                with suppress(subprocess.TimeoutExpired):
+                    process.wait(1)
+                yield from map(json.loads, lines.readlines())
+        yield from map(json.loads, lines.readlines())
+    if any(process.returncode for process in running):
+        sys.exit(f"{log.read_text()[-3000:]}\ntests/run: pytest could not try the bugs, and says why above.")
+
+
+def _survivor(bug: Bug, passed: int, reaching: int) -> str:
+    if not reaching:
+        return f"{bug}: no test reaches it"
+    share = f"all {reaching}" if passed == reaching else f"{passed} of the {reaching}"
+    return f"{bug}: {share} tests that reach it have passed"
+
+
+def _run(bugs: list[Bug], sources: list[str], test_files: list[str], options: argparse.Namespace) -> None:
+    report = _KEPT / "survivors.txt"
+    by_name, survivors = {bug.name: bug for bug in bugs}, {}
+    with tempfile.TemporaryDirectory(prefix="bugs", ignore_cleanup_errors=True) as scratch:
+        Path(scratch).chmod(0o755)  # PostgreSQL runs as another user if we are root
+        copies = [Path(scratch, str(number)).resolve() for number in range(options.processes)]
+        shutil.copytree(Path.cwd(), copies[0], ignore=_NOT_COPIED, symlinks=True)
+        reach = _measure(copies[0], sources, test_files, options.processes)
+        if reach.failing:
+            print(f"{len(reach.failing)} tests fail without a bug, and are left out. One is {reach.failing[0]}")
+        for copy in copies[1:]:
+            shutil.copytree(copies[0], copy, symlinks=True)
+        survivors = {bug: _survivor(bug, 0, 0) for bug in bugs if not reach.tests_for(bug)}
+        print(*survivors.values(), sep="\n", end="\n" * bool(survivors), flush=True)
+        reached = sorted((bug for bug in bugs if bug not in survivors), key=lambda bug: (bug.file, bug.line))
+        with (_KEPT / "caught.txt").open("w", encoding="utf-8", buffering=1) as caught:
+            for result in _try(copies, reached, reach, options.seconds) if reached else ():
+                bug = by_name[result["name"]]
+                if result["caught_by"]:
+                    print(f"{bug}: {result['caught_by']}", file=caught)
+                else:
+                    survivors[bug] = _survivor(bug, result["passed"], result["reaching"])
+                    print(survivors[bug], flush=True)
+    in_order = sorted(survivors, key=lambda bug: (bug.file, bug.line))
+    report.write_text("".join(f"{survivors[bug]}\n" for bug in in_order), encoding="utf-8")
+    print(f"The tests have caught {len(bugs) - len(survivors)} of {len(bugs)} bugs.")
+    if survivors:
+        print(f"A survivor needs a test, unless it changes no behaviour. `--again {report}` tries these again.")
+
+
+def main() -> None:
+    options = _parser().parse_args()
+    if min(options.count, options.processes) < 1 or options.seconds <= 0:
+        sys.exit("tests/run: --count, --processes and --seconds must be above 0.")
+    possible = _possible_bugs(options.paths)
+    sources = sorted({bug.file for bug in possible})
+    folders = options.tests or sorted({tests for source in sources for tests in areas.tests_of(source)})
+    test_files = sorted({file for folder in folders for file in _python_files(folder, "test_*.py")})
+    test_files = [file for file in test_files if not file.startswith("tests/browser/")]
+    if options.again:
+        bugs = _listed_in(options.again, possible)
+    else:
+        bugs = sample(possible, options.count, options.seed)
+        print(f"Seed {options.seed} has drawn {len(bugs)} of {len(possible)} possible bugs.")
+    _run(bugs, sources, test_files, options)
+
+
+if __name__ == "__main__":
+    main()

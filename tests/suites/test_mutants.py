@@ -1,0 +1,156 @@
+"""`bash tests/run mutants`, on a small project whose survivors are known."""
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.suites.mutants.bugs import bugs_in, sample
+
+ROOT = Path(__file__).parents[2]
+SHOP = """
+class Till:
+    def __init__(self):
+        self.sales = []
+
+    @property
+    def is_busy(self):
+        return len(self.sales) > 1
+
+
+class Shop(Till):
+    def __init__(self):
+        super().__init__()
+
+    def sell(self, price):
+        self.sales.append(price)
+        self.last = price
+
+
+def count_down(number):
+    while number:
+        number -= step()
+
+
+def step():
+    return len("a")
+
+
+def unused(prices):
+    return min(prices)
+"""
+TESTS = """
+import subprocess, sys
+from shop import Shop, count_down
+
+def test_selling():
+    shop = Shop()
+    shop.sell(3)
+    assert (shop.sales, shop.is_busy) == ([3], False)
+
+def test_counting():
+    count_down(2)
+
+def test_that_always_fails():
+    Shop().sell(3)
+    assert False
+"""
+
+
+def edits(body):
+    source = f"def f(a, b):\n    {body}\n".encode()
+    return {bug.new if bug.new != "pass" else f"without {bug.old}" for bug in bugs_in("f.py", source)}
+
+
+@pytest.mark.parametrize(
+    ("body", "expected"),
+    [
+        ("a.release()", {"without a.release()"}),
+        ("return a < b", {"a <= b"}),
+        ("return a and b", {"a", "b"}),
+        ("return a if b else None", {"True", "False"}),
+        ("return [x for x in a if x]", {"True"}),
+        ("return max(a, b), list(a), b.copy()", {"min(a, b)", "a", "b"}),
+        ("return a - 1, True", {"a + 1", "2", "False"}),
+        ("c = a; c = b; return c", {"without c = b"}),
+        ("try: return a\n    except KeyError: return b", {"()"}),
+        ("if c := a: return c", {"((c := a)) or True", "((c := a)) and False"}),
+        ("'Text.'; c: list[1] = f'{a + 1}'", set()),
+    ],
+)
+def test_each_kind_of_code_gets_its_bugs(body, expected):
+    assert edits(body) == expected
+
+
+def test_each_bug_in_a_real_file_compiles_and_moves_no_line():
+    source = (ROOT / "tests/suites/parts.py").read_bytes() + "def f():\n    return 'é' + (\n'ü')\n".encode()
+    bugs = bugs_in("parts.py", source)
+    assert len({bug.name for bug in bugs}) == len(bugs) > 20
+    for bug in bugs:
+        compile(bug.plant(source), "parts.py", "exec")
+        assert bug.plant(source).count(b"\n") == source.count(b"\n")
+
+
+def test_a_seed_draws_the_same_bugs_after_an_edit_elsewhere_and_another_seed_draws_others():
+    def drawn(source, seed):
+        return [bug.name for bug in sample(bugs_in("shop.py", source.encode()), 4, seed)]
+
+    assert drawn(SHOP, 1) == drawn(f"import os\n\n{SHOP}", 1) != drawn(SHOP, 2)
+
+
+@pytest.fixture
+def mutants(tmp_path):
+    """Return a function that runs the command in a small project, and returns what it prints."""
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
+    shutil.copytree(ROOT / "tests/suites", tmp_path / "tests/suites")
+    shutil.copy(ROOT / "tests/examples.py", tmp_path / "tests")
+    (tmp_path / "shop.py").write_text(SHOP)
+    (tmp_path / "test_shop.py").write_text(TESTS)
+
+    def run(*arguments, code=0):
+        command = [sys.executable, "-m", "tests.suites.mutants", *arguments, "--tests", "test_shop.py"]
+        environ = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
+        ended = subprocess.run(command, cwd=tmp_path, env=environ, capture_output=True, text=True)
+        assert ended.returncode == code, ended.stdout + ended.stderr
+        return ended.stdout + ended.stderr
+
+    return run
+
+
+@pytest.mark.systems
+def test_the_survivors_are_listed_until_a_new_test_catches_them(mutants, tmp_path):
+    report = tmp_path / "build/mutants/survivors.txt"
+    said = mutants("shop.py")
+    assert "1 tests fail without a bug" in said
+    assert "caught 5 of 8 bugs" in said  # among them an endless loop, and a bug in a property
+    assert [line.partition("] ")[2] for line in report.read_text().splitlines()] == [
+        "`1` becomes `2`: all 1 tests that reach it have passed",
+        "`self.last = price` is left out: all 1 tests that reach it have passed",
+        "`min(prices)` becomes `max(prices)`: no test reaches it",
+    ]
+    assert (tmp_path / "shop.py").read_text() == SHOP
+
+    in_a_process = "from shop import Shop; shop = Shop(); shop.sell(1); shop.last"
+    new_test = (
+        f"def test_last():\n    Shop().sell(1)\n    subprocess.check_call([sys.executable, '-c', {in_a_process!r}])"
+    )
+    (tmp_path / "test_shop.py").write_text(TESTS + new_test)
+    assert "caught 1 of 3 bugs" in mutants("shop.py", "--again", str(report), "--processes", "1")
+    assert "self.last" not in report.read_text()
+
+
+@pytest.mark.systems
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (["shops"], "the project has no 'shops'"),
+        (["shop.py:2"], "no bug fits into shop.py:2"),
+        (["shop.py", "--count", "0"], "must be above 0"),
+        (["shop.py", "--again", "none.txt"], "there is no report 'none.txt'"),
+    ],
+)
+def test_a_wrong_argument_is_refused(mutants, arguments, message):
+    assert message in mutants(*arguments, code=1)
