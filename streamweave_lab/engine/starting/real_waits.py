@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from functools import partial
 from types import FrameType
 from typing import Any
 from weakref import WeakSet
@@ -77,7 +78,7 @@ class RealWaits:
             return False
         # An executor's thread does not count: it lives on without work, and its jobs are in `_library_futures` anyway.
         work = thread.function if isinstance(thread, threading.Timer) else getattr(thread, "_target", None)
-        module = getattr(work, "__module__", None) or ""
+        module = getattr(work.func if isinstance(work, partial) else work, "__module__", None) or ""
         return not module.startswith(("concurrent.futures.", _OUR_MODULES_PREFIX))
 
 

@@ -173,6 +173,18 @@ def test_a_wait_that_nothing_can_end_times_out_at_once_also_after_a_call_in_a_th
         results(call)
 
 
+def test_a_timer_of_the_engine_does_not_make_the_clock_go_at_its_real_speed() -> None:
+    async def call(_: int) -> None:
+        timer = clean_ups.call_in_real_time(asyncio.get_running_loop(), HOUR, int)
+        try:
+            await asyncio.wait_for(asyncio.Event().wait(), HOUR)
+        finally:
+            timer.cancel()
+
+    with pytest.raises(RunFailedError, match="TimeoutError"):
+        results(call)
+
+
 # --- Thread and context ---
 
 
