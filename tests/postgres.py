@@ -10,15 +10,17 @@ import signal
 import subprocess
 import tempfile
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
-from time import monotonic, sleep
 from typing import Any, Self
 from urllib.parse import quote, urlsplit
 
 import psycopg
 import pytest
 from ephemeral_port_reserve import reserve
+
+from tests.waiting import wait_until
 
 PASSWORD = "pa/ss@word"
 _NAMES = count(1)
@@ -133,15 +135,13 @@ def _owner_of(folder: Path) -> dict[str, Any]:
 
 
 def _wait_for(url: str, process: subprocess.Popen[bytes], log: Path) -> None:
-    deadline = monotonic() + 60
-    while True:
-        try:
+    def answers() -> bool:
+        with suppress(psycopg.OperationalError):
             psycopg.connect(url).close()
-            return
-        except psycopg.OperationalError:
-            if process.poll() is not None or monotonic() > deadline:
-                raise AssertionError(log.read_text()) from None
-            sleep(0.05)
+            return True
+        return False
+
+    wait_until(answers, during=process, story=log.read_text)
 
 
 def _programs() -> Path:

@@ -28,10 +28,9 @@ import secrets
 import shutil
 import subprocess
 import sys
-import time
 import urllib.error
 import urllib.request
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -39,6 +38,7 @@ from ephemeral_port_reserve import reserve
 from playwright.sync_api import Browser, sync_playwright
 
 from tests.browser.notebook import Notebook
+from tests.waiting import wait_until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -228,17 +228,14 @@ class Lab:
         paths = [str(REPOSITORY), *filter(None, [os.environ.get("PYTHONPATH")])]
         return {**os.environ, **folders, "PYTHONPATH": os.pathsep.join(paths), **self._environment}
 
-    def _wait_for_server(self, seconds: float = 120) -> None:
-        until = time.monotonic() + seconds
-        while True:
-            try:
+    def _wait_for_server(self) -> None:
+        def answers() -> bool:
+            with suppress(OSError):
                 urllib.request.urlopen(f"{self.url}/api?token={self._token}", timeout=5).close()  # loopback
-            except (urllib.error.URLError, OSError):
-                if time.monotonic() > until or self._server.poll() is not None:
-                    raise RuntimeError((self._folder / "jupyter.log").read_text()) from None
-                time.sleep(0.1)
-            else:
-                return
+                return True
+            return False
+
+        wait_until(answers, during=self._server, story=(self._folder / "jupyter.log").read_text, every=0.1)
 
 
 def _notebook(cells: Sequence[str]) -> dict[str, Any]:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from itertools import count
+
 import pytest
-from playwright.sync_api import expect
 
 from tests.browser.bare import BarePage
 from tests.browser.cells import open_tab
 from tests.browser.console.test_any_status import seen
 from tests.browser.lab import Lab
+from tests.browser.pauses import pumping
+from tests.waiting import wait_until
 
 STEADY = """
 import asyncio, time
@@ -23,6 +26,14 @@ async def steady():
 
 run = sw.Graph("steady", sw.Replay("ticks", steady()) >> sw.Count("count")).start()
 run
+"""
+BLOCK = """
+from pathlib import Path
+
+print("blocking")
+time.sleep(5)  # the least length of the stall
+while not Path({wake!r}).exists():
+    time.sleep(0.1)
 """
 
 pytestmark = pytest.mark.browser
@@ -49,8 +60,7 @@ def test_buttons_work_while_a_cell_awaits(lab: Lab) -> None:
 def test_a_cell_that_blocks_is_told_of_and_named_afterwards(lab: Lab) -> None:
     ask = "print(run.status().loop.blocked_by, run.status().loop.longest_stall_seconds > 4)"
     wake = lab.root / "wake"
-    block = f"from pathlib import Path\nprint('blocking')\nwhile not Path({str(wake)!r}).exists(): time.sleep(0.1)"
-    book = lab.open([STEADY, block, ask])
+    book = lab.open([STEADY, BLOCK.format(wake=str(wake)), ask])
     book.run(0)
     console = book.cell(0)
     console.get_by_text("Ready", exact=True).wait_for()
@@ -62,7 +72,6 @@ def test_a_cell_that_blocks_is_told_of_and_named_afterwards(lab: Lab) -> None:
     console.locator(".sw-pill", has_text="No news").wait_for(timeout=120_000)  # and not Ready, which nobody knows
     console.get_by_text("running when it was last heard of").wait_for(timeout=120_000)
     book.screenshot("kernel-blocked", of=console)
-    book.page.wait_for_timeout(5000)
     wake.touch()
     book.wait(1, timeout=120)
     console.get_by_text("Resume", exact=True).wait_for(timeout=120_000)
@@ -77,7 +86,12 @@ def test_a_cell_that_blocks_is_told_of_and_named_afterwards(lab: Lab) -> None:
 def test_a_click_that_a_kernel_holds_back_although_it_sends_frames_is_explained(page: BarePage) -> None:
     page.open(seen())
     page.find("button[data-do='pause']").click()
-    page.page.wait_for_timeout(2200)
-    page.show(seen(8, 200))
-    expect(page.find(".sw-outcome")).to_contain_text("Pause must wait: this kernel takes no clicks while a cell awaits")
+    items = count(200)
+
+    def outcome_after_a_frame() -> str:
+        page.show(seen(8, next(items)))
+        return page.text(".sw-outcome")
+
+    explained = "Pause must wait: this kernel takes no clicks while a cell awaits"
+    wait_until(outcome_after_a_frame, lambda outcome: explained in outcome, every=0.25, pause=pumping(page.page))
     page.screenshot("click-held-back")

@@ -11,6 +11,8 @@ from tests.browser.axe import findings
 from tests.browser.bare import BarePage
 from tests.browser.console.test_any_status import seen
 from tests.browser.lab import Lab
+from tests.browser.pauses import until_quiet
+from tests.browser.traffic import Traffic
 
 pytestmark = pytest.mark.browser
 
@@ -46,7 +48,8 @@ def test_an_edited_node_has_a_label_and_its_details_have_the_remedy(page: BarePa
 
 @pytest.mark.long
 def test_a_paused_run_shows_an_edit_and_its_views_go_on_with_the_new_code(lab: Lab) -> None:
-    book = lab.open([FUNCTION.format(0), START, VIEWS, FUNCTION.format(100), START])
+    traffic = Traffic()
+    book = lab.open([FUNCTION.format(0), START, VIEWS, FUNCTION.format(100), START], traffic=traffic)
     for index in range(3):
         book.run(index)
     console, chart = book.cell(2).locator(".sw-console"), book.cell(2).locator(".sw-chart")
@@ -54,7 +57,7 @@ def test_a_paused_run_shows_an_edit_and_its_views_go_on_with_the_new_code(lab: L
     expect(chart).to_contain_text("live")
     console.locator("button[data-do='pause']").click()
     expect(console.locator(".sw-pill")).to_have_attribute("data-tone", "paused")
-    book.page.wait_for_timeout(4000)  # until the kernel sends no more frames
+    until_quiet(book.page, traffic, 1, most=1)  # the kernel sends no more frames, only signs of life
 
     book.run(3)
     book.show(2)

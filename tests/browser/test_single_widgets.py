@@ -16,6 +16,7 @@ from playwright.sync_api import Locator, Page, expect
 
 from tests.browser import axe
 from tests.browser.lab import Lab, _notebook
+from tests.browser.pauses import until_quiet, watch_that_nothing_happens
 from tests.browser.traffic import Traffic
 from tests.http.helpers import Process
 from tests.manual.blocks import blocks_of
@@ -148,9 +149,9 @@ def test_a_widget_has_the_size_of_its_layout_and_gets_no_frames_in_a_closed_tab(
     book.run(0)
     cell = book.cell(0)
     cell.locator(".sw-single").wait_for(state="attached")
-    book.add("import asyncio; await asyncio.sleep(1)")  # the messages of the start pass
+    until_quiet(book.page, traffic, 1, most=0)  # the messages of the start pass
     traffic.clear()
-    book.add("await asyncio.sleep(3)")  # longer than the time between two heartbeats
+    watch_that_nothing_happens(book.page, 3)  # longer than the time between two heartbeats
     assert traffic.received == []
     cell.get_by_role("tab", name="B").click()
     goes_on(cell)

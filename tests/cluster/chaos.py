@@ -48,7 +48,7 @@ class Faults:
     def stop_worker(self) -> None:
         # A worker that is stopped while it writes to SQLite keeps the others out until it is killed. It cannot be
         # continued then, so that does not count.
-        for _ in range(5):
+        for _ in range(5):  # not a wait: each round is a fault
             self._until_a_worker_is_spare()
             before, worker, process = self._victim()
             process.suspend()

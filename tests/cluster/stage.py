@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable
 from contextlib import closing, suppress
 from pathlib import Path
-from time import monotonic, sleep, time
+from time import time
 from typing import Any, Self
 from urllib.parse import quote
 
@@ -22,6 +22,7 @@ import streamweave_lab as sw
 from streamweave_lab.ops.deploy.kubernetes.dask_pods import DASK_ENVIRONMENT
 from tests.cluster.orders import CUSTOMERS, Damage, Shop
 from tests.postgres import PASSWORD
+from tests.waiting import wait_until
 
 ROOT = Path(__file__).parents[2]
 PATIENCE = 180.0
@@ -96,11 +97,13 @@ class Processes:
         return set(self._family)
 
     def kill_all(self) -> None:
-        while family := self.family():
-            for process in family:
+        def kill_survivors() -> list[psutil.Process]:
+            for process in (family := self.family()):
                 with suppress(psutil.NoSuchProcess):
                     process.send_signal(signal.SIGKILL)
-            sleep(0.05)
+            return family
+
+        wait_until(kill_survivors, lambda survivors: not survivors, seconds=PATIENCE, every=0.05)
         for process in self._started:
             process.poll()
             process.wait(PATIENCE)
@@ -187,20 +190,15 @@ class Stage(Processes):
         self.events |= {(event.at, event.event, event.message): None for event in status.events}
         return status
 
-    def wait(self, what: str, condition: Callable[[], Any]) -> Any:
-        """Return the first true result of `condition`. Fail with what is known if the service ends or time is up."""
-        give_up = monotonic() + PATIENCE
-        while True:
-            ended = self.service is not None and self.service.poll() is not None
-            if found := condition():
-                return found
-            assert not ended, f"the service ended before {what}\n{self.story()}"
-            assert monotonic() < give_up, f"waited in vain until {what}\n{self.story()}"
-            sleep(0.2)
+    def wait(self, what: str, look: Callable[[], Any], condition: Callable[[Any], Any] = bool) -> Any:
+        """As `wait_until`. Fail with what is known if the service ends or time is up."""
+        return wait_until(
+            look, condition, what=what, during=self.service, story=self.story, seconds=PATIENCE, every=0.2
+        )
 
     def until(self, what: str, condition: Callable[[sw.Status], Any]) -> sw.Status:
         """Return the first Status with shards for which `condition` is true."""
-        return self.wait(what, lambda: (status := self.status()) and status.shards and condition(status) and status)
+        return self.wait(what, self.status, lambda status: status and status.shards and condition(status))
 
     def until_event(self, name: str, since: float = 0.0) -> None:
         self.until(f"{name} is reported", lambda _: any(at >= since and event == name for at, event, _ in self.events))

@@ -15,7 +15,7 @@ from streamweave_lab.cluster.local_workers import LocalWorkers
 from streamweave_lab.cluster.messages import Job, pack_job
 from streamweave_lab.cluster.user_code.gather import digest_of
 from streamweave_lab.errors import GraphError
-from tests.cluster.test_workers import until
+from tests.waiting import until
 
 pytestmark = pytest.mark.systems
 
@@ -68,7 +68,7 @@ async def results(run):
     """Return the different results of a run, once a further item is in a commit."""
     await run.started()
     before = len(run["all"].items)
-    await until(run, lambda _: len(run["all"].items) > before)
+    await until(lambda: len(run["all"].items) > before)
     return set(run["all"].items)
 
 
@@ -112,7 +112,7 @@ def test_a_worker_that_restarts_after_an_edit_runs_the_code_of_the_start(project
             project.edit(2)
             (before,) = run.status().shards
             os.kill(int(before.worker.rpartition(":")[2]), signal.SIGKILL)
-            await until(run, lambda status: status.shards[0].epoch > before.epoch)
+            await until(run.status, lambda status: status.shards[0].epoch > before.epoch)
             assert await results(run) == {(1, 1)}
         finally:
             await run.stop()

@@ -24,6 +24,7 @@ from streamweave_lab.connectors import JSONLines
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.testing.loop import run_virtual
 from tests.cluster.test_virtual_faults import FAULTS, Faults
+from tests.waiting import until
 
 pytestmark = pytest.mark.filterwarnings("ignore:.* late:RuntimeWarning")
 
@@ -49,11 +50,15 @@ class TunedShards(VirtualShards):
         began, version = loop.time(), self.record.config_version + 1
         self.config = self.config.changed(**dotted(NoSettings, arguments_by_node))
         self.record = replace(self.record, config_version=version, config=self.config.public())
-        while behind := [n for n, run in self.runs.items() if self.settings[n].version < version and not run.settled]:
+
+        def tell_those_behind() -> list[int]:
+            behind = [n for n, run in self.runs.items() if self.settings[n].version < version and not run.settled]
             for shard in behind:
                 if self.runs[shard].lifecycle.state is State.RUNNING:
                     self.settings[shard].follow(self.runs[shard], Orders(config_version=version), self.config)
-            await asyncio.sleep(0.01)
+            return behind
+
+        await until(tell_those_behind, lambda behind: not behind, every=0.01)
         return loop.time() - began
 
     def status(self) -> sw.Status:

@@ -8,7 +8,6 @@ import os
 import runpy
 import signal
 import sqlite3
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -18,9 +17,9 @@ from distributed import Client
 
 import streamweave_lab as sw
 from streamweave_lab.cli.main import main as cli
-from streamweave_lab.cluster.cluster_run import ClusterRun
 from streamweave_lab.errors import GraphError, StateError
 from tests.messages import mentions
+from tests.waiting import until
 
 pytestmark = pytest.mark.systems
 
@@ -70,14 +69,6 @@ def expected() -> dict[int, tuple[int, int]]:
     return {key: (key, sum(range(key, TOTAL, 97))) for key in range(97)}
 
 
-async def until(run: ClusterRun, what: Callable[[sw.Status], Any]) -> Any:
-    """Return what `what` finds in the Status, as soon as that is true."""
-    async with asyncio.timeout(120):
-        while not (found := what(run.status())):  # noqa: ASYNC110 - a Status has no event
-            await asyncio.sleep(0.05)
-    return found
-
-
 def received(status: sw.Status) -> int:
     return status.node("total").items_in["in"]
 
@@ -85,10 +76,10 @@ def received(status: sw.Status) -> int:
 def test_nothing_is_lost_or_counted_twice_when_a_worker_is_killed(tmp_path: Path) -> None:
     async def main() -> None:
         run = graph("killed").start(Settings(), workers=2, shards=4, store=sw.SqliteStore(tmp_path / "state.db"))
-        await until(run, lambda status: received(status) > 5_000)
+        await until(run.status, lambda status: received(status) > 5_000)
         victim = run.status().shards[0]
         os.kill(int(victim.worker.rpartition(":")[2]), signal.SIGKILL)
-        await until(run, lambda status: status.shards[0].epoch > victim.epoch)
+        await until(run.status, lambda status: status.shards[0].epoch > victim.epoch)
         status = await run.done()
         assert run["totals"].items == expected()
         assert {node.name: sum(node.items_in.values()) for node in status.nodes} == {
@@ -113,14 +104,16 @@ def test_shards_of_a_killed_worker_continue_with_what_was_tuned_and_every_item_a
         spread = sw.Reduce("total", lambda _, n: n, initial=0, key=lambda n: n % 97)
         path = Endless("numbers") >> spread >> Stamp("tax", same, concurrency=4) >> sw.Collect("all")
         run = sw.Graph("tuned", path).start(workers=2, shards=4)
-        await until(run, received)
+        await until(run.status, received)
         assert (await run.tune("tax", concurrency=16)).applied
         await run.pause()  # so that the Status has the present position
         tuned_from = run.status().node("numbers").position
         await run.resume()
         victim = run.status().shards[1]
         os.kill(int(victim.worker.rpartition(":")[2]), signal.SIGKILL)
-        await until(run, lambda status: status.shards[1].epoch > victim.epoch and received(status) > tuned_from + 2000)
+        await until(
+            run.status, lambda status: status.shards[1].epoch > victim.epoch and received(status) > tuned_from + 2000
+        )
         assert (await run.drain(120)).complete
         status, items = run.status(), run["all"].items
         assert sorted(n for n, _ in items) == [*range(status.node("numbers").position)]
@@ -138,7 +131,7 @@ def test_a_profile_on_workers_has_the_text_of_a_function_that_was_sent_without_a
     async def main() -> None:
         chain = sw.Replay("numbers", range(10**9)) >> sw.Map("slow", slow) >> sw.Count("done")
         run = sw.Graph("profiled", chain).start(workers=1, shards=2)
-        await until(run, lambda status: any(status.node("slow").items_in.values()))
+        await until(run.status, lambda status: any(status.node("slow").items_in.values()))
         script.unlink()
         first = (await run.profile("slow", 1)).lines[0]
         await run.stop()
@@ -154,10 +147,9 @@ def test_a_drain_finishes_what_is_between_the_shards(tmp_path: Path) -> None:
     async def main() -> None:
         endless = graph("drained", Endless)  # a run that has ended cannot be asked for its state
         run = endless.start(Settings(), workers=1, shards=3, store=sw.SqliteStore(tmp_path / "state.db"))
-        await until(run, lambda status: received(status) > 1_000)
-        async with asyncio.timeout(120):  # a shard may not have had its first items yet
-            while (await run.state_of("total")).key_count != 97:  # noqa: ASYNC110 - it has no event
-                await asyncio.sleep(0.05)
+        await until(run.status, lambda status: received(status) > 1_000)
+        # A shard may not have had its first items yet.
+        await until(lambda: run.state_of("total"), lambda held: held.key_count == 97, every=0.05)
         held, one = await run.state_of("total"), await run.state_of("total", key=5)
         assert len(held.keys) == 30
         assert [each.values[0].value[:3] for each in one.keys] == ["(5,"]
@@ -168,9 +160,7 @@ def test_a_drain_finishes_what_is_between_the_shards(tmp_path: Path) -> None:
         assert (report.complete, report.dropped) == (True, {})
         status = run.status()
         assert status.state == "stopped"
-        async with asyncio.timeout(30):
-            while any(client.status == "running" for client in Client._instances):  # noqa: ASYNC110 - it has no event
-                await asyncio.sleep(0.05)
+        await until(lambda: all(client.status != "running" for client in Client._instances))
         positions.append(status.node("numbers").position)
         assert [received(status)] == positions
         with sqlite3.connect(tmp_path / "state.db") as db:

@@ -98,7 +98,7 @@ async def _try_out(outcome: Outcome, wait_seconds: float) -> Outcome:
 
 
 async def _is_offered_within(run: Any, seconds: float) -> bool:
-    for _ in range(round(seconds)):
+    for _ in range(round(seconds)):  # not a wait: either answer is a result of the trial
         if run.advice():
             return True
         await asyncio.sleep(1)
@@ -114,7 +114,7 @@ async def _follow_offers(run: Any, world: World, outcome: Outcome) -> None:
         shown, advice = latest, latest or advice
     first_changed_at = now()
     outcome.labels.clear()
-    while True:
+    while True:  # not a wait: it follows one offer after another
         changed_at = now()
         effect = await run.try_advice(advice, timeout=max(world.watch_seconds, _WAIT_SECONDS))
         await asyncio.sleep(changed_at + world.watch_seconds - now())

@@ -68,7 +68,7 @@ async def turns_of_the_loop(seconds: float) -> list[float]:
     loop = virtual()
     end = loop.time() + seconds
     seen = [loop.time()]
-    while seen[-1] < end:
+    while seen[-1] < end:  # not a wait: it takes samples
         await asyncio.sleep(0)
         seen.append(loop.time())
     return seen
@@ -127,7 +127,7 @@ def test_a_source_that_never_waits_leaves_the_loop_to_others_after_each_batch() 
     async def main() -> None:
         run = Graph("unresting", Unresting("numbers") >> Map("same", abs) >> Count("n")).start()
         counts: list[int] = []
-        while not run.settled:
+        while not run.settled:  # not a wait: it takes samples
             counts.append(run["n"].count)
             await asyncio.sleep(0)
         assert max(after - before for before, after in pairwise(counts)) <= 2

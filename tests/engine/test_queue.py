@@ -9,6 +9,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import GraphError, QueueClosedError, QueueFullError, RunFailedError
+from tests.waiting import until
 
 
 def on_a_loop(test):
@@ -153,8 +154,7 @@ async def test_items_from_other_threads_and_loops_are_all_accounted_for(host, ve
                 accepted.append(n)
 
     feeding = asyncio.gather(*(asyncio.to_thread(asyncio.run, feed(n)) for n in range(3)))
-    while len(seen) < 200:  # noqa: ASYNC110 - another thread may fill it
-        await asyncio.sleep(0.001)
+    await until(lambda: len(seen) >= 200, every=0.001)
     dropped = sum((await getattr(run, verb)()).dropped.values())
     await feeding
     assert len(seen) == len(set(seen)) == len(accepted) - dropped

@@ -16,6 +16,7 @@ from streamweave_lab.graph.source import Poll
 from streamweave_lab.state.store import Checkpoint, Info
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import mentions, wording
+from tests.waiting import until
 
 
 class Ticks(Source[int]):
@@ -178,13 +179,11 @@ def test_a_stop_waits_for_the_checkpoint_that_is_being_written(tmp_path: Path) -
     async def main() -> None:
         store.may.set()
         run = tens().start(store=store)
-        while not run.core.sources_open:  # noqa: ASYNC110
-            await asyncio.sleep(0.001)
+        await until(lambda: run.core.sources_open, every=0.001)
         store.may.clear()
         store.begun.clear()
         checkpoint = asyncio.create_task(run.checkpoint())
-        while not store.begun.is_set():  # noqa: ASYNC110
-            await asyncio.sleep(0.001)
+        await until(store.begun.is_set, every=0.001)
         stop = asyncio.create_task(run.stop())
         await asyncio.sleep(0.05)
         assert run.status().state == "stopped"

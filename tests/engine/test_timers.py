@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Coroutine, Iterator
+from functools import partial
 from math import inf
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.connectors import Lines
 from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.timers import LoopTimer, delays_until, sleep_until
+from tests.waiting import until
 
 WAIT = 0.02
 AT_LEAST = WAIT - 1e-4
@@ -52,9 +54,10 @@ def on_loop(request: pytest.FixtureRequest) -> Iterator[Running]:
         yield lambda main: runner.run(asyncio.wait_for(main, PATIENCE))
 
 
-async def until(condition: Callable[[], object]) -> None:
-    while not condition():
-        await sleep_until(SYSTEM_CLOCK.now() + 0.005, SYSTEM_CLOCK)
+really_until = partial(
+    until, every=0.005, pause=lambda seconds: sleep_until(SYSTEM_CLOCK.now() + seconds, SYSTEM_CLOCK)
+)
+"""Its pauses last their time also on a loop that wakes early."""
 
 
 # --- The mechanism ---
@@ -136,7 +139,7 @@ def test_a_followed_file_gets_all_of_300_lines(on_loop: Running, tmp_path: Path)
         for end in range(50, 301, 50):
             with path.open("a", encoding="utf-8") as file:
                 file.writelines(f"{line}\n" for line in lines[end - 50 : end])
-            await until(lambda: len(run["out"].items) == end)  # noqa: B023 - it is awaited at once
+            await really_until(lambda: len(run["out"].items) == end)  # noqa: B023 - it is awaited at once
         await run.drain()
         return run["out"].items
 
@@ -194,7 +197,7 @@ def test_a_node_sends_what_it_holds_when_its_time_has_come_and_not_before(on_loo
         note = sw.ForEach("out", lambda _: sent_at.append(SYSTEM_CLOCK.now()))
         path = sw.Replay("rows", two_items_and_silence()) >> make() >> note
         run = sw.Graph("holding", path, supervise={"node": sw.Supervision(policy="restart", backoff=2 * WAIT)}).start()
-        await until(lambda: len(sent_at) > results)
+        await really_until(lambda: len(sent_at) > results)
         await run.stop()
 
     on_loop(main())
@@ -206,7 +209,7 @@ def test_a_throttle_lets_items_pass_again_in_each_period(on_loop: Running) -> No
         throttle = sw.Throttle("node", 1, WAIT)
         path = sw.Replay("rows", range(10**6), every=0.003) >> throttle >> sw.Count("out")
         run = sw.Graph("calm", path, throttle.excess >> sw.Count("excess")).start()
-        await until(lambda: run["out"].count >= 3)
+        await really_until(lambda: run["out"].count >= 3)
         await run.stop()
 
     began = SYSTEM_CLOCK.now()
@@ -259,7 +262,7 @@ def test_checkpoints_keep_coming(on_loop: Running, tmp_path: Path) -> None:
         run = endless().start(store=tmp_path / "state.db", checkpoint_every=WAIT, record=False)
         committed: list[Any] = []
         run.observe(lambda event: event.event == "checkpoint.committed" and committed.append(event))
-        await until(lambda: len(committed) >= 3)
+        await really_until(lambda: len(committed) >= 3)
         assert (await run.suspend()).committed
 
     on_loop(main())
@@ -278,7 +281,7 @@ def test_a_drain_gets_all_its_time_and_no_more(on_loop: Running, timeout: float,
         run = endless(sw.ForEach("out", hang)).start()
         await begun.wait()
         drain = asyncio.ensure_future(run.drain(timeout=3600 if hurries else timeout))
-        await until(lambda: run.execution.draining)
+        await really_until(lambda: run.execution.draining)
         if hurries:
             run.execution.draining.hurry(timeout)
         run.execution.draining.hurry(7200)

@@ -8,8 +8,7 @@ import signal
 import ssl
 import subprocess
 import sys
-import time
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
@@ -45,15 +44,6 @@ def running(name: str, config: sw.Config) -> Iterator[sw.LocalRun]:
     yield started
     if not started.lifecycle.over:
         started.ask("stop").result(60)
-
-
-def until(what: Callable[[], Any], seconds: float = 60.0) -> Any:
-    """Wait until `what()` is true, and return its value."""
-    give_up = time.monotonic() + seconds
-    while not (found := what()):
-        assert time.monotonic() < give_up, "it has not come true"
-        time.sleep(0.02)
-    return found
 
 
 class Process:

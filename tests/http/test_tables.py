@@ -31,9 +31,10 @@ from streamweave_lab.http.server import table_threads
 from streamweave_lab.jupyter.tables.live import View
 from streamweave_lab.tables.remote import values
 from streamweave_lab.tables.rows import Query
-from tests.http.helpers import NO_TLS, TOKEN, Process, until
+from tests.http.helpers import NO_TLS, TOKEN, Process
 from tests.jupyter.charts.page import Page
 from tests.messages import mentions, wording
+from tests.waiting import until, wait_until
 
 READINGS = [
     {"sensor": "abc"[n % 3], "at": datetime(2024, 3, 1, tzinfo=UTC) + timedelta(minutes=n), "temp": n * 7 % 31 / 2}
@@ -87,7 +88,7 @@ def answer_of(table: Any, query: Query | None = None) -> dict[str, Any]:
 def looking(chart: Any, zoom: list[float] | None = None, page: Page | None = None) -> Page:
     page = page or Page(chart)
     page._view.query = chart._parse_query({"zoom": zoom, "asked": 0})
-    until(lambda: chart._answer({"v": page._view}, False) >= 0 and page.said[-1]["of"] is None)
+    wait_until(lambda: chart._answer({"v": page._view}, False) >= 0 and page.said[-1]["of"] is None)
     return page
 
 
@@ -130,10 +131,10 @@ def test_values_keep_their_types(serving: Serve) -> None:
 def test_a_chart_gets_only_what_has_changed_and_the_detail_of_a_zoom(serving: Serve, sent: list[str]) -> None:
     rows = sw.Replay("in", [{"x": -1, "y": 0}] * 2, every=3600)
     local = sw.Graph("g", rows >> sw.Collect("t")).start(host="thread")
-    held = until(lambda: local["t"]._items)
+    held = wait_until(lambda: local["t"]._items)
     held += [{"x": n, "y": n * 7919 % 1000} for n in range(20_000)]
     served = serving(local)
-    until(lambda: served.run.status().state == "running")
+    wait_until(lambda: served.run.status().state == "running")
     chart = served.run["t"].plot(x="x", y="y")
     page, asked = looking(chart), len(sent)
     held.append({"x": 20_000, "y": 5000})
@@ -217,7 +218,7 @@ def test_what_does_not_fit_is_refused_with_the_remedy(serving: Serve, monkeypatc
     with pytest.raises(AttributeError, match=wording("an attached node has no items")) as caught:
         _ = run["t"].items
     assert isinstance(caught.value, sw.errors.NotHereError)
-    until(lambda: table.last)  # also after the last rows were read
+    wait_until(lambda: table.last)  # also after the last rows were read
     assert mentions(answer_of(table, Query("temp", start=10_001))["problem"], "a far page of sorted rows")
     monkeypatch.setattr(values, "MOST_BYTES", 1000)
     with pytest.raises(ValueError, match=wording("more than 0.001 MB in 300 rows")):
@@ -277,13 +278,13 @@ def test_a_loop_does_not_wait_for_rows_that_do_not_come(serving: Serve, monkeypa
 
     table = asyncio.run(cell())
     free.set()
-    assert until(lambda: table.last)["page"]["total"] == 300
+    assert wait_until(lambda: table.last)["page"]["total"] == 300
 
 
 def test_an_ended_run_keeps_its_rows_and_never_shows_those_of_the_next(serving: Serve, tmp_path: Path) -> None:
     served = serving(ended(READINGS))
     table, chart = served.run["t"].table(), served.run["t"].plot()
-    until(lambda: table.last and chart._is_final)
+    wait_until(lambda: table.last and chart._is_final)
     serving(sw.Graph("g", sw.Replay("in", [1]) >> sw.Collect("t")).start(host="thread"), port=served.server.port)
     answer = answer_of(table, Query(sort="temp"))
     assert (answer["page"]["total"], answer["query"]) == (300, asdict(Query()))
@@ -321,7 +322,7 @@ def test_a_service_stays_for_the_last_rows_only_if_it_has_sent_tables(
         if not has_table:
             await asyncio.wait_for(served, 60)
             return
-        await asyncio.to_thread(until, lambda: shown[1:] and shown[1].last and shown[2]._is_final)
+        await until(lambda: shown[1:] and shown[1].last and shown[2]._is_final)
         assert not served.done()
         assert shown[1].last["page"]["total"] == len(local["t"].items)
         assert shown[1].last["page"]["note"] == wording("the last rows of an attached run")
@@ -337,12 +338,12 @@ def test_a_table_and_a_chart_outlive_a_killed_process_and_go_on_with_the_next(
     monkeypatch.setattr(polling, "LONGEST_RETRY", 0.2)
     run = process.attach()
     table, chart = run["board"].table(sort="value"), run["board"].plot()
-    first = until(lambda: (page := answer_of(table).get("page")) and page["total"] == 3 and page)
-    until(lambda: answer_of(table)["page"] != first)
+    first = wait_until(lambda: (page := answer_of(table).get("page")) and page["total"] == 3 and page)
+    wait_until(lambda: answer_of(table)["page"] != first)
     page = looking(chart)
     process.kill()
     # The kill can cut a request that is under way. Only the next request finds that the process is gone.
-    until(lambda: "no process listens there" in "".join(run.status().reasons))
+    wait_until(lambda: "no process listens there" in "".join(run.status().reasons))
     for said in (answer_of(table), looking(chart, page=page).said[-1]):
         assert "no process listens there. This goes on by itself" in said["problem"]
     assert answer_of(table)["page"]["total"] == len(page.marks) == 3
@@ -350,7 +351,7 @@ def test_a_table_and_a_chart_outlive_a_killed_process_and_go_on_with_the_next(
     with pytest.raises(UnreachableError, match="no process listens there"):
         run["board"].to_pandas()
     process.start()
-    until(lambda: "problem" not in answer_of(table) and not looking(chart, page=page).said[-1]["problem"])
+    wait_until(lambda: "problem" not in answer_of(table) and not looking(chart, page=page).said[-1]["problem"])
     assert "was started again" in answer_of(table)["page"]["note"]
     assert "was started again" in page.said[-1]["note"]
     run.detach()
@@ -364,4 +365,4 @@ def test_a_frozen_process_is_given_up_when_its_status_stays_away(process: Proces
     with pytest.raises(UnreachableError, match="does not answer"):
         node.to_pandas()
     process.send(signal.SIGCONT)
-    assert len(until(lambda: answer_of(node.table()).get("page"))["columns"]) == 2
+    assert len(wait_until(lambda: answer_of(node.table()).get("page"))["columns"]) == 2

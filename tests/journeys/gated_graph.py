@@ -57,7 +57,7 @@ class Gated(sw.Source[int]):
 
 def square(number: int, config: Settings) -> int:
     """The loop stands still where the file `hang` names this number, until it is gone."""
-    for _ in range(int(PATIENCE / 0.02)):
+    for _ in range(int(PATIENCE / 0.02)):  # not a wait: it is the node's own code
         if number_in("hang") != number:
             break
         sleep(0.02)

@@ -7,10 +7,9 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import chdir, closing, contextmanager
 from pathlib import Path
-from time import monotonic, sleep
 from typing import Any
 
 import httpx
@@ -18,21 +17,13 @@ import httpx
 from streamweave_lab import FolderStore, SqliteStore
 from tests.http.helpers import NO_TLS
 from tests.journeys.gated_graph import TOTAL, Settings, gated
+from tests.waiting import wait_until
 
 ROOT = Path(__file__).parents[2]
 GRAPH = f"{ROOT / 'tests/journeys/gated_graph.py'}:gated"
 COMMAND = ("-m", "streamweave_lab.cli.main")
 PATIENCE = 120.0
 TOKEN = "of-the-test-of-faults-0123456789"
-
-
-def until(what: Callable[[], Any], why: object = "it has not come true", seconds: float = PATIENCE) -> Any:
-    """What `what` gives as soon as it is true."""
-    give_up = monotonic() + seconds
-    while not (found := what()):
-        assert monotonic() < give_up, why() if callable(why) else why
-        sleep(0.02)
-    return found
 
 
 class Plant:
@@ -54,7 +45,7 @@ class Plant:
     def start(self, *options: str, serve: str = "0", program: Sequence[str] = COMMAND, **more: Any) -> Plant:
         """Start one, and wait until it is served. Its events are in `log`, what it says in `said`."""
         self.begin(*options, serve=serve, program=program, **more)
-        self.url = until(self._served, lambda: self.said).split()[2]
+        self.url = wait_until(self._served, story=lambda: self.said).split()[2]
         return self
 
     def begin(self, *options: str, serve: str | None = "0", program: Sequence[str] = COMMAND, **more: Any) -> None:
@@ -148,7 +139,7 @@ class Plant:
     def bring(self, upto: int) -> None:
         """Let numbers in, and wait until they are out."""
         self.open_gate(upto)
-        until(lambda: len(self.rows()) >= upto, lambda: f"{len(self.rows())} rows; {self.said}")
+        wait_until(lambda: len(self.rows()) >= upto, story=lambda: self.said)
 
     def finish(self) -> str:
         """Let the process that is there come to the end of all, or go on here and now; what it went on from."""

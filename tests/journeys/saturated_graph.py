@@ -30,6 +30,7 @@ class Flood(sw.Source[int]):
 
 async def wait(item: int) -> None:
     """As slow as whoever makes the file."""
+    # not a wait: it is the node's own code
     while not LET_GO.exists():  # noqa: ASYNC110, ASYNC240 - a file is the door to another process
         await asyncio.sleep(0.02)
 

@@ -28,6 +28,7 @@ from streamweave_lab.errors import RunFailedError
 from streamweave_lab.testing import drills
 from streamweave_lab.testing.laws import check_edge, check_node
 from tests.journeys.soak_graph import SoakConfig, check, soak_graph
+from tests.waiting import until
 
 MB = 1024 * 1024
 MOST_GROWN = 10.0
@@ -85,7 +86,7 @@ class Soak:
             self.pause, self.step, self.reload, self.checkpoint, self.tap, self.drill, self.drill, self.drill,
             self.suspend, self.crash,
         ]  # fmt: skip
-        while clock() - began < seconds or self.report.looks < FEWEST_LOOKS:
+        while clock() - began < seconds or self.report.looks < FEWEST_LOOKS:  # not a wait: it operates the run
             act = self.dice.choices(acts, [4, 2, 4, 4, 4, 4, 4, 4, 1, 1])[0]
             self.report.done[act.__name__] += 1
             await act()
@@ -107,12 +108,14 @@ class Soak:
         self.report.checkpoints = self.store.list("soak")[0].id
         self.store.close()
         loop: Any = asyncio.get_running_loop()
-        for _ in range(60):
-            await asyncio.sleep(0.5)
+
+        def is_clean() -> bool:
             self.report.tasks_left = [str(task) for task in asyncio.all_tasks() - {asyncio.current_task()}]
             self.report.timers_left = sum(not timer.cancelled() for timer in loop._scheduled)
-            if not (self.report.tasks_left or self.report.timers_left):
-                break
+            return not (self.report.tasks_left or self.report.timers_left)
+
+        await asyncio.sleep(0.5)
+        await until(is_clean, story=lambda: self.report, every=0.5, seconds=30)
 
     def look(self) -> None:
         """Every edge and every node is balanced now; how much memory that takes."""

@@ -11,6 +11,7 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from tests.messages import wording
+from tests.waiting import until
 
 pytestmark = pytest.mark.systems
 
@@ -49,12 +50,6 @@ def written(path: Path, text: str) -> Path:
     beside.write_text(f"schema_version = 1\ntoken_file = './token'\n{text}")
     beside.replace(path)
     return path
-
-
-async def until(true) -> None:
-    async with asyncio.timeout(120):
-        while not true():  # noqa: ASYNC110 - the world outside sends no event
-            await asyncio.sleep(0.02)
 
 
 def test_a_replaced_file_is_taken_watched_and_taken_back_and_everybody_can_read_why(tmp_path):

@@ -13,9 +13,10 @@ from typing import Any
 import pytest
 
 from streamweave_lab.cli.exit_codes import Exit
-from tests.journeys.plant import ROOT, Plant, until
+from tests.journeys.plant import ROOT, Plant
 from tests.journeys.saturated_graph import ROOM
 from tests.jupyter.conftest import Kernel
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -45,15 +46,15 @@ class Served(Plant):
 
     def account(self, by: str, timeout: float, let_go: Callable[[], None]) -> Account:
         self.start("--drain-timeout", f"{timeout}")
-        until(lambda: [edge["queued"] for edge in self.status()["edges"]][:2] == [ROOM, ROOM])
+        wait_until(lambda: [edge["queued"] for edge in self.status()["edges"]][:2] == [ROOM, ROOM])
         with ThreadPoolExecutor(1) as pool:
             if by == "http":
                 report = pool.submit(self.ask, "POST", "/drain?wait=30", json={"timeout": timeout})
             else:
                 self.send(signal.SIGTERM)
-                until(lambda: self.status()["state"] != "running")
+                wait_until(lambda: self.status()["state"] != "running")
                 report = pool.submit(self.ask, "POST", "/drain?wait=30")  # it waits for the drain that goes on
-            until(lambda: self.status()["state"] != "running")
+            wait_until(lambda: self.status()["state"] != "running")
             let_go()
             document = report.result().json()
         assert document["state"] == "done", document

@@ -9,9 +9,10 @@ from collections.abc import Iterator
 import pytest
 
 from streamweave_lab.cli.exit_codes import Exit
-from tests.journeys.plant import Plant, until
+from tests.journeys.plant import Plant
 from tests.journeys.small_disk import SmallDisk, small_disk
 from tests.messages import mentions
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -34,19 +35,19 @@ def test_a_run_goes_on_without_checkpoints_takes_them_again_and_drains_without_o
     one.store = store
     one.start().bring(500)
     disk.fill()
-    (failed, *_) = until(lambda: one.events("checkpoint.failed"))
+    (failed, *_) = wait_until(lambda: one.events("checkpoint.failed"))
     assert failed["level"] == "error"
     assert mentions(failed["message"], "the store cannot be written", store=store)
     assert mentions(failed["message"], "make room on the disk", full=full)
     one.bring(1000)
-    until(lambda: one.probe("ready") == (200, []), "work does not go on")
+    wait_until(lambda: one.probe("ready") == (200, []), what="work goes on")
     assert full in one.status()["checkpoint"]["problem"]
     asked = one.ask("POST", "/checkpoint?wait=30").json()["result"]
     assert (asked["committed"], full in asked["problem"]) == (False, True)
     assert 'streamweave_checkpoints_total{graph_id="gated",result="failed"}' in one.ask("GET", "/metrics").text
 
     disk.make_room()
-    until(lambda: one.status()["checkpoint"]["problem"] is None)
+    wait_until(lambda: one.status()["checkpoint"]["problem"] is None)
     disk.fill()
     one.bring(1500)
     assert one.end(signal.SIGTERM) == Exit.FAILED, one.said
@@ -108,7 +109,7 @@ def test_a_log_on_a_full_disk_stops_nothing_and_counts_what_is_missing(
     one.environ["STREAMWEAVE_LOG"] = "info:small/log"
     disk.fill()
     one.start().bring(1500)
-    until(lambda: "the log to small/log fails: OSError(28, 'No space left on device')" in one.said)
+    wait_until(lambda: "the log to small/log fails: OSError(28, 'No space left on device')" in one.said)
     assert one.said.count("the log to small/log fails") == 1
     disk.make_room()
     one.finish()

@@ -14,9 +14,10 @@ from typing import Any
 import pytest
 
 from streamweave_lab.cli.exit_codes import Exit
-from tests.journeys.plant import ROOT, TOKEN, Plant, plant, until
+from tests.journeys.plant import ROOT, TOKEN, Plant, plant
 from tests.journeys.saturated_graph import ROOM
 from tests.messages import mentions, wording
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -41,7 +42,7 @@ def test_a_second_process_is_turned_away_while_the_first_one_works_or_drains_and
         one.bring(1500)
         (one.folder / "hang").write_text("1777")
         one.open_gate(2000)
-        until(lambda: one.status()["loop"]["blocked_by"] == "node squares")
+        wait_until(lambda: one.status()["loop"]["blocked_by"] == "node squares")
         one.send(signal.SIGTERM)
         assert turned_away()
         (one.folder / "hang").unlink()
@@ -82,7 +83,7 @@ def test_a_secret_that_cannot_be_read_is_named_at_the_start_and_at_a_reload_and_
     secret.mkdir()
     settings.write_text('schema_version = 1\npassword_file = "password"\nnote = "new"\n')
     one.send(signal.SIGHUP)
-    refused = until(lambda: one.events("config.rejected"))[0]["message"]
+    refused = wait_until(lambda: one.events("config.rejected"))[0]["message"]
     assert mentions(refused, "the password's secret file is a folder")
     assert one.status()["config"]["version"] == 1, "the old configuration stays, whole"
     one.bring(2000)
@@ -127,7 +128,7 @@ def test_a_signal_during_the_start_ends_it_and_leaves_nothing_half_done(one: Pla
     for word in ("", "gated: started", "served at"):
         one.begin()
         if word:
-            until(lambda word=word: word in one.said)
+            wait_until(lambda word=word: word in one.said)
         else:
             time.sleep(0.15)  # it is loading still
         assert one.end(signal.SIGTERM) in (-signal.SIGTERM, Exit.DRAINED)
@@ -143,7 +144,7 @@ def test_a_signal_while_a_checkpoint_cannot_be_written_says_what_held_the_drain(
     with closing(sqlite3.connect(one.folder / one.store, isolation_level=None)) as elsewhere:
         elsewhere.execute("BEGIN IMMEDIATE")
         one.send(signal.SIGTERM)
-        (told,) = until(lambda: one.events("run.drain_timed_out"))
+        (told,) = wait_until(lambda: one.events("run.drain_timed_out"))
         elsewhere.execute("ROLLBACK")
     assert told["message"] == wording("the drain waited for its checkpoint")
     assert one.end() == Exit.DRAINED, "no item was dropped"
@@ -157,7 +158,7 @@ def test_a_signal_while_a_reload_is_verified_does_not_wait_for_that(one: Plant, 
     one.start("--config", "settings.toml", "--verify", "100").bring(1000)
     settings.write_text('schema_version = 1\nnote = "new"\n')
     one.send(signal.SIGHUP)
-    until(lambda: one.events("config.applied"))
+    wait_until(lambda: one.events("config.applied"))
     assert one.end(signal.SIGTERM) == Exit.DRAINED
     assert "reloaded: note: '' → 'new'" in one.said
     one.finish()
@@ -175,10 +176,10 @@ def test_a_signal_leaves_a_suspend_that_goes_on_no_more_time_than_it_says(tmp_pa
     one = Saturated(tmp_path)
     try:
         one.start("--checkpoint", "state.db", "--drain-timeout", "0.5")
-        until(lambda: one.status()["edges"][1]["queued"] == ROOM)
+        wait_until(lambda: one.status()["edges"][1]["queued"] == ROOM)
         with ThreadPoolExecutor(1) as pool:
             asked = pool.submit(one.ask, "POST", "/suspend?wait=30", json={"timeout": 100})
-            until(lambda: one.status()["state"] == "suspending")
+            wait_until(lambda: one.status()["state"] == "suspending")
             began = time.monotonic()
             assert one.end(signal.SIGTERM) == Exit.DROPPED
             assert time.monotonic() - began < 60, "not the 100 s that were asked for before"
@@ -201,11 +202,11 @@ def test_drains_that_are_asked_for_at_once_are_one_and_a_signal_leaves_them_no_m
 
     try:
         one.start("--drain-timeout", "1")
-        until(lambda: one.status()["edges"][1]["queued"] == ROOM)
+        wait_until(lambda: one.status()["edges"][1]["queued"] == ROOM)
         with ThreadPoolExecutor(3) as pool:
             asked = [pool.submit(drained) for _ in range(3)]
-            until(lambda: len(one.ask("GET", "/operations").json()["operations"]) == 3)
-            until(lambda: one.status()["state"] == "draining")
+            wait_until(lambda: len(one.ask("GET", "/operations").json()["operations"]) == 3)
+            wait_until(lambda: one.status()["state"] == "draining")
             began = time.monotonic()
             assert one.end(signal.SIGTERM) == Exit.DROPPED
             assert time.monotonic() - began < 60, "not the 100 s that were asked for before"

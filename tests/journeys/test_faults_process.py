@@ -10,8 +10,9 @@ from typing import Any
 import pytest
 
 from streamweave_lab.cli.exit_codes import Exit
-from tests.journeys.plant import Plant, plant, until
+from tests.journeys.plant import Plant, plant
 from tests.ops.systemd.notify_manager import Message, managing
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -56,9 +57,9 @@ def test_a_paused_process_goes_on_and_tells_of_a_pause_and_blames_no_node(one: P
             assert second.end() == Exit.TRY_AGAIN, "its files and its store are not free: it will go on"
         one.send(signal.SIGCONT)
         one.bring(1500)
-        until(lambda: [one.probe(name) for name in ("live", "ready")] == [(200, []), (200, [])])
-        until(lambda: {"WATCHDOG": "1"} in manager.heard())
-    told, *_ = until(lambda: stalls(one, by="a pause of the whole process"))
+        wait_until(lambda: [one.probe(name) for name in ("live", "ready")] == [(200, []), (200, [])])
+        wait_until(lambda: {"WATCHDOG": "1"} in manager.heard())
+    told, *_ = wait_until(lambda: stalls(one, by="a pause of the whole process"))
     assert float(told["message"].split()[-2]) > 1.0
     assert "by" not in told, "nobody asked for it"
     assert stalls(one, by="node squares") == []
@@ -73,20 +74,20 @@ def test_a_node_that_hangs_is_named_by_the_probes_and_afterwards(one: Plant, who
         one.environ |= {**manager.environ, "WATCHDOG_USEC": "400000"}
         (one.folder / "hang").write_text("777")
         one.start(program=("-m", "tests.journeys.impatient")).bring(500)
-        until(lambda: one.probe("live") == (200, []))
+        wait_until(lambda: one.probe("live") == (200, []))
         one.open_gate(1000)
         said = "the event loop has not answered for "
-        until(lambda: says(one.probe("live"), said, " s (limit 1 s); node squares blocks it"))
-        until(lambda: says(one.probe("ready"), said, " s: node squares blocks it"))
+        wait_until(lambda: says(one.probe("live"), said, " s (limit 1 s); node squares blocks it"))
+        wait_until(lambda: says(one.probe("ready"), said, " s: node squares blocks it"))
         manager.heard()
         assert 'streamweave_ready{graph_id="gated"} 0.0' in one.ask("GET", "/metrics").text
         time.sleep(0.5)  # more than two beats
         assert fed(manager.heard()) == 0, "the service manager hears no more, and would restart it"
         (one.folder / "hang").unlink()
-        until(lambda: one.probe("live") == (200, []))
+        wait_until(lambda: one.probe("live") == (200, []))
         one.bring(1000)
-        until(lambda: fed(manager.heard()))
-    assert len(until(lambda: stalls(one, by="node squares"))) == 1
+        wait_until(lambda: fed(manager.heard()))
+    assert len(wait_until(lambda: stalls(one, by="node squares"))) == 1
     one.kill()
     one.finish()
     assert one.output() == whole
@@ -112,7 +113,7 @@ def test_a_wall_clock_that_jumps_by_days_changes_nothing_but_what_is_told_of_the
         taken = one.ask("POST", "/checkpoint?wait=30").json()["result"]
         assert taken["committed"]
         assert 0 <= taken["seconds"] < 60, "what it took is no matter of the wall clock"
-        until(lambda: [one.probe(name) for name in ("live", "ready")] == [(200, []), (200, [])])
+        wait_until(lambda: [one.probe(name) for name in ("live", "ready")] == [(200, []), (200, [])])
         status = one.status()
         assert abs(status["taken_at"] - time.time() - jump) < 60
         assert abs(status["checkpoint"]["last_at"] - time.time() - jump) < 60

@@ -10,12 +10,12 @@ import subprocess
 import sys
 from itertools import accumulate
 from pathlib import Path
-from time import monotonic, sleep
 
 import pytest
 
 from streamweave_lab.cli.exit_codes import Exit
 from tests.messages import mentions
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -51,14 +51,9 @@ class Place:
         process = self.command(version, "run", GRAPH, "--checkpoint", store, "--checkpoint-every", "0.1",
                                "--keep", "1000", *arguments)  # fmt: skip
         try:
-            until = monotonic() + PATIENCE
-            while process.poll() is None and not self._has_more_than(begun):
-                assert monotonic() < until, "it brings nothing out"
-                sleep(0.05)
+            wait_until(lambda: process.poll() is not None or self._has_more_than(begun), every=0.05)
             two_more = self._kept(store) + 2
-            while process.poll() is None and self._kept(store) < two_more:
-                assert monotonic() < until, "it keeps nothing"
-                sleep(0.05)
+            wait_until(lambda: process.poll() is not None or self._kept(store) >= two_more, every=0.05)
             process.send_signal(signal.SIGTERM)
             _, err = process.communicate(timeout=PATIENCE)
         finally:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.jupyter.controls import Controls
 from tests.jupyter.runs import Limits, waiting
 from tests.messages import wording
+from tests.waiting import until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -33,12 +34,10 @@ class Desk:
         return await self.outcome(press)
 
     async def outcome(self, press: str) -> dict[str, Any]:
-        async with asyncio.timeout(60):
-            while True:
-                for answer in self.answers:
-                    if answer["answer"] == press and answer["stage"] != "queued":
-                        return answer
-                await asyncio.sleep(0)
+        def outcomes() -> list[dict[str, Any]]:
+            return [answer for answer in self.answers if answer["answer"] == press and answer["stage"] != "queued"]
+
+        return (await until(outcomes, story=lambda: self.answers, every=0))[0]
 
     def press_unheard(self, verb: str, press: str) -> None:
         self._controls.press({"do": verb, "id": press})

@@ -16,6 +16,7 @@ from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.ending import Ending, ending
 from tests.jupyter.runs import finished, waiting
 from tests.messages import mentions, wording
+from tests.waiting import until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -146,8 +147,7 @@ def test_a_run_that_a_newer_one_has_replaced_says_so(verb: Any, word: str) -> No
         run = waiting().start()
         await asyncio.sleep(0.05)
         newer = waiting().start(replace=verb)
-        while newer.status().state != "running":  # noqa: ASYNC110 - there is nothing to wait for a start
-            await asyncio.sleep(0.01)
+        await until(lambda: newer.status().state == "running")
         await newer.stop()
         return said(run.status())
 

@@ -17,8 +17,9 @@ from streamweave_lab.jupyter.console import Console
 from streamweave_lab.jupyter.frames import frame, layout
 from streamweave_lab.recording.past import choose_moments, choose_runs
 from tests.jupyter.runs import HOSTILE, Idle, finished, refuse_tens, waiting
-from tests.jupyter.test_widget import Sent, customs, said_by_page, sent, until
+from tests.jupyter.test_widget import Sent, customs, said_by_page, sent
 from tests.recording.patience import be_patient
+from tests.waiting import until
 
 __all__ = ["sent"]
 

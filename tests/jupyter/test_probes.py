@@ -10,8 +10,8 @@ from statistics import median
 import httpx
 import pytest
 
-from tests.http.helpers import until
 from tests.jupyter.conftest import Kernel
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -32,9 +32,9 @@ print(server.url)
 def test_probes_answer_while_a_cell_sleeps_and_ready_says_that_a_cell_blocks(kernel: Kernel, tmp_path: Path) -> None:
     wake = tmp_path / "wake"
     with httpx.Client(base_url=kernel.cell(SETUP).printed.strip(), timeout=60) as client:
-        until(lambda: client.get("/ready").status_code == 200)
+        wait_until(lambda: client.get("/ready").status_code == 200)
         kernel.client.execute(f"import os, time\nwhile not os.path.exists({str(wake)!r}): time.sleep(0.1)")
-        until(lambda: BLOCKED.findall(client.get("/ready").text))
+        wait_until(lambda: BLOCKED.findall(client.get("/ready").text))
         took = []
         for path in ("/live", "/ready", "/metrics") * 5:
             began = time.perf_counter()

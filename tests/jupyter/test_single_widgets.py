@@ -21,7 +21,8 @@ from tests.http.helpers import Process
 from tests.jupyter.runs import HOSTILE, Limits, finished, sieve, waiting
 from tests.jupyter.tables.test_sink_widget import on_a_loop
 from tests.jupyter.test_successors import start
-from tests.jupyter.test_widget import Sent, customs, said_by_page, sent, until
+from tests.jupyter.test_widget import Sent, customs, said_by_page, sent
+from tests.waiting import until
 
 __all__ = ["sent"]
 

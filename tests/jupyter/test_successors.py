@@ -16,7 +16,8 @@ from streamweave_lab.jupyter.tables import widget
 from streamweave_lab.tables.rows import Query
 from tests.jupyter.charts.page import Page as ChartPage
 from tests.jupyter.tables.test_sink_widget import Page as TablePage
-from tests.jupyter.tables.test_sink_widget import on_a_loop, until
+from tests.jupyter.tables.test_sink_widget import on_a_loop
+from tests.waiting import until
 
 WHOLE = {"zoom": None, "asked": 0}
 

@@ -14,6 +14,7 @@ from streamweave_lab.jupyter.feed import FRAME_SECONDS
 from tests.jupyter.runs import Limits, finished, sieve, waiting
 from tests.messages import wording
 from tests.status.example import on_cluster
+from tests.waiting import until
 
 if TYPE_CHECKING:
     from streamweave_lab import LocalRun
@@ -43,12 +44,6 @@ def customs(sent: Sent) -> list[dict[str, Any]]:
 
 def said_by_page(console: Console, **message: Any) -> None:
     console._handle_custom_msg(message, [])
-
-
-async def until(what: Any) -> None:
-    async with asyncio.timeout(60):
-        while not what():  # noqa: ASYNC110 - what is sent is seen only by looking
-            await asyncio.sleep(0.01)
 
 
 def test_nothing_is_sent_before_a_page_looks(sent: Sent) -> None:

@@ -21,6 +21,7 @@ from tests.manual.blocks import BLOCKS, build
 from tests.manual.inputs import BAD, plant_bad_item
 from tests.manual.worlds import WORLDS, Live, World
 from tests.systems.kafka.conftest import kafka
+from tests.waiting import until
 
 __all__ = ["kafka"]
 
@@ -75,10 +76,7 @@ def items_read(run):
 
 
 async def until_it_has_read(run, wanted, every=0.01):
-    async with asyncio.timeout(200):
-        while items_read(run) < wanted:
-            assert not run.settled, run.status()
-            await asyncio.sleep(every)
+    await until(lambda: items_read(run) >= wanted, during=run, seconds=200, every=every)
 
 
 async def replayed(graph, world, store, first):
@@ -89,7 +87,7 @@ async def replayed(graph, world, store, first):
         if world.can_be_stepped:
             await run.pause()
             async with asyncio.timeout(10_000):
-                while (left := first - items_read(run)) > 0:
+                while (left := first - items_read(run)) > 0:  # not a wait: it steps the run
                     await run.step(max(1, left - 1), timeout=1000)  # a step does not count what the source refuses
                     await asyncio.sleep(0.001)
         await until_it_has_read(run, first, every=world.seconds_between_looks)

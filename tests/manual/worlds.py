@@ -13,10 +13,11 @@ import streamweave_lab as sw
 import streamweave_lab.examples
 from tests.manual.inputs import BAD, output_of
 from tests.systems.servers.models import answer_of_a_model, pointing_at
-from tests.systems.servers.mosquitto import Mosquitto, wait_until
+from tests.systems.servers.mosquitto import Mosquitto
 from tests.systems.servers.redis import RedisProcess
 from tests.systems.servers.web import Reply, WebSite
 from tests.systems.web.test_websocket import Sockets
+from tests.waiting import wait_until
 
 
 class World(ExitStack):
@@ -197,7 +198,7 @@ class MQTT(Server):
 
     def received(self):
         self.broker.publish("copy/end", [b"end"])
-        wait_until(lambda: self.heard and self.heard[-1].topic == "copy/end", "the last message")
+        wait_until(lambda: self.heard and self.heard[-1].topic == "copy/end", what="the last message has come")
         return [(each.topic, each.payload) for each in self.heard[:-1]]
 
 
@@ -252,7 +253,7 @@ class Relay(Server):
         self.unsent += map(_as_bytes, values)
 
     def received(self):
-        wait_until(lambda: len(self.board.codes) == len(self.board.connections), "the end of the connections")
+        wait_until(lambda: len(self.board.codes) == len(self.board.connections), what="the connections have ended")
         return self.board.heard
 
 

@@ -42,12 +42,6 @@ def ended(graph: sw.Graph, store: Any, config: Any = None, **how: Any) -> Any:
     return asyncio.run(main())
 
 
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(60):
-        while not condition():  # noqa: ASYNC110 - threads and other processes make it true
-            await asyncio.sleep(0.005)
-
-
 def pages(store: Any) -> list[Path]:
     return sorted(Path(str(store.record_shelf())).iterdir())
 

@@ -21,7 +21,8 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.recording import segments
 from streamweave_lab.recording.entries import MOMENT, Entry, unpack_entries
 from streamweave_lab.status.run_end import RunEnd
-from tests.recording.shop import ended, endless, events, pages, price, shop, until
+from tests.recording.shop import ended, endless, events, pages, price, shop
+from tests.waiting import until
 
 ROOT = Path(__file__).parents[2]
 
@@ -129,7 +130,7 @@ def test_a_process_that_gets_sigkill_leaves_its_figures_and_the_next_run_says_th
 def test_the_record_names_the_line_that_blocks_the_loop_and_the_signal_that_waits(store):
     def blocking(_):
         runs[0]._recording.note_signal("SIGTERM")
-        for _ in range(3000):
+        for _ in range(3000):  # not a wait: it is the node's own code
             seen[:] = [end := sw.read_record(store).runs[0].end]
             # A stall that began before this call is laid to other code, until most of it has been spent here.
             if end.signal and end.blocked_by == "node read" and (end.blocked_in or "").endswith("in blocking"):

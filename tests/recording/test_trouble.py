@@ -15,7 +15,8 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.recording import writer
 from streamweave_lab.state.lease import Lease
 from streamweave_lab.state.record_storage import FolderRecordStorage
-from tests.recording.shop import Quiet, ended, endless, events, pages, shop, until
+from tests.recording.shop import Quiet, ended, endless, events, pages, shop
+from tests.waiting import until
 
 pytestmark = pytest.mark.usefixtures("hurried")
 

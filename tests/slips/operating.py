@@ -28,6 +28,7 @@ from streamweave_lab.connectors import CSVFile, JSONLinesFile, ParquetFile, Post
 from streamweave_lab.errors import StreamweaveError
 from tests.ledger import Ledger, To, numbers_in
 from tests.processes import fork
+from tests.waiting import until
 
 STEP = 4
 """How many new items each run gets before its checkpoint, and again after it."""
@@ -249,10 +250,6 @@ async def _live(site: Site, act: Act) -> None:
     def tell(event):
         say(event=event.event, message=event.message, level=event.level)
 
-    async def until(condition):
-        while not run.settled and not condition():  # noqa: ASYNC110 - nothing announces it
-            await asyncio.sleep(0.01)
-
     def has_arrived():
         status = run.status()
         has_all = run["source"].waiting == 0 if site.source == "queue" else _next_of(run) == site.sent()
@@ -266,7 +263,7 @@ async def _live(site: Site, act: Act) -> None:
                 number = site.send()
                 if site.source == "queue":
                     source.put_nowait({"n": number})
-        await until(has_arrived)
+        await until(lambda: run.settled or has_arrived())
 
     graph, source = _drawn(site, act)
     where = {"workers": 1, "shards": site.shards, "checkpoint_every": 0.03} if site.shards else {}
@@ -279,7 +276,7 @@ async def _live(site: Site, act: Act) -> None:
     run.observe(tell)
     for event in reversed(run.status().events):
         tell(event)
-    await until(lambda: run.status().ready)
+    await until(lambda: run.settled or run.status().ready)
     if run.settled:
         say(event="refused", message=str(run.status().reasons))
         return
@@ -292,7 +289,7 @@ async def _live(site: Site, act: Act) -> None:
     elif act.end == "fail":
         (site.folder / "fail").touch()
         await feed()
-        await until(bool)
+        await until(lambda: run.settled)
     else:
         await getattr(run, act.end)()
     status = run.status()

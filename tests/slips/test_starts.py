@@ -14,6 +14,7 @@ from streamweave_lab.errors import RunFailedError, StateError
 from tests.ledger import Ledger, To, numbered
 from tests.slips.operating import Site
 from tests.systems.shared.handing_over import copy_with_hand_overs
+from tests.waiting import until
 
 
 @pytest.fixture
@@ -36,12 +37,6 @@ def numbers(path):
 
 def said(run, event):
     return [each.message for each in run.status().events if each.event == event]
-
-
-async def until(condition):
-    async with asyncio.timeout(60):
-        while not condition():  # noqa: ASYNC110 - nothing announces it
-            await asyncio.sleep(0.005)
 
 
 @pytest.mark.parametrize("options", [{}, {"store": True}, {"shards": 1}, {"shards": 3}], ids=str)

@@ -14,6 +14,7 @@ import pytest
 import streamweave_lab as sw
 from tests.slips.operating import Site
 from tests.slips.under_load import start
+from tests.waiting import until
 
 pytestmark = pytest.mark.long
 
@@ -38,10 +39,8 @@ async def flows(run):
         assert not run.settled, run.status().reasons
         return run.status().node("rows").items_in.get("in", 0)
 
-    async with asyncio.timeout(120):
-        before = sent()
-        while sent() == before or not run.status().ready:  # noqa: ASYNC110 - nothing announces it
-            await asyncio.sleep(0.05)
+    before = sent()
+    await until(lambda: sent() != before and run.status().ready, every=0.05)
 
 
 @pytest.mark.parametrize("sink", SINKS)
@@ -71,9 +70,7 @@ def test_a_worker_is_killed_twenty_times(request, sink):
             victim = run.status().shards[0]
             with suppress(ProcessLookupError):
                 os.kill(int(victim.worker.rpartition(":")[2]), signal.SIGKILL)
-            async with asyncio.timeout(120):
-                while run.status().shards[0].epoch == victim.epoch:  # noqa: ASYNC110 - nothing announces it
-                    await asyncio.sleep(0.05)
+            await until(lambda victim=victim: run.status().shards[0].epoch != victim.epoch)
         (site.folder / "total").touch()
         await run.done()
 

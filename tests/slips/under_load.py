@@ -7,6 +7,7 @@ from pathlib import Path
 
 import streamweave_lab as sw
 from tests.slips.operating import Site
+from tests.waiting import until
 
 
 class Endless(sw.Source):
@@ -40,9 +41,7 @@ async def main(sink, folder, url):
     site = Site(sink, "new", "file", 0, Path(folder), url)
     run = start(site, site.store(), checkpoint_every=0.1)
     os.write(1, b"begun\n")
-    # This polls, because no event says how many rows the sink has taken.
-    while not run.settled and run.status().node("rows").items_in.get("in", 0) <= 1000:  # noqa: ASYNC110
-        await asyncio.sleep(0.01)
+    await until(lambda: run.settled or run.status().node("rows").items_in.get("in", 0) > 1000)
     if not run.settled:
         await run.checkpoint()
         os.write(1, b"saved 1000 rows\n")

@@ -21,6 +21,7 @@ from streamweave_lab.state.stores import url_lease as remote
 from streamweave_lab.state.stores.folder_files import RemoteFiles
 from streamweave_lab.testing.store_checks import example
 from tests.messages import mentions, wording
+from tests.waiting import wait_until
 
 OWNER = """
 import sys, time
@@ -257,7 +258,7 @@ def test_a_remote_lease_ignores_signs_of_life_from_the_future() -> None:
         write_lease(where, seen=seen, since=seen)
         assert store.held("flights") is None
         store.hold("flights").leave()
-        until(lambda: sign_of_life(where) is None)
+        wait_until(lambda: sign_of_life(where) is None)
     write_lease(where, seen=remote.SYSTEM_CLOCK.wall() + 30, since=1e15)  # clocks differ a little
     with pytest.raises(StoreHeldError, match=wording("process 7 holds the lease")):
         store.hold("flights")
@@ -315,15 +316,6 @@ def test_a_checkpoint_written_while_the_remote_lease_was_lost_is_withdrawn() -> 
     assert store.list("flights") == ()
 
 
-def until(fact: Callable[[], object]) -> None:
-    waiting = threading.Event()
-    for _ in range(6000):
-        if fact():
-            return
-        waiting.wait(0.01)
-    raise AssertionError("not true within a minute")
-
-
 def sign_of_life(where: str) -> float | None:
     """Return when the owner last renewed the lease; None if nobody has it."""
     owner = LeaseOwner.from_json(RemoteFiles(where, {}).read(".held-flights"))
@@ -341,9 +333,9 @@ def test_a_remote_lease_is_renewed_while_its_run_is_alive() -> None:
     alive = [True]
     lease = store.hold("flights", lambda: bool(alive))
     first = sign_of_life(where) or 0.0
-    until(lambda: (sign_of_life(where) or 0.0) > first)
+    wait_until(lambda: (sign_of_life(where) or 0.0) > first)
     alive.clear()
-    until(lambda: sign_of_life(where) is None)
+    wait_until(lambda: sign_of_life(where) is None)
     with pytest.raises(StoreHeldError):
         lease.write(example("flights"))
 
@@ -358,10 +350,10 @@ def test_a_remote_lease_is_renewed_during_a_long_write_even_after_its_run_has_le
     for leave in (lambda: None, lease.leave):
         leave()
         before = sign_of_life(store.base) or 0.0
-        until(lambda before=before: (sign_of_life(store.base) or 0.0) > before)
+        wait_until(lambda before=before: (sign_of_life(store.base) or 0.0) > before)
     store.may.set()
     writing.join()
-    until(lambda: sign_of_life(store.base) is None)
+    wait_until(lambda: sign_of_life(store.base) is None)
     assert [info.epoch for info in store.list("flights")] == [1]
 
 
@@ -373,7 +365,7 @@ def test_releasing_a_remote_lease_does_not_wait_for_the_network(monkeypatch: pyt
     lease.leave()
     assert sign_of_life(where) is not None
     may.set()
-    until(lambda: sign_of_life(where) is None)
+    wait_until(lambda: sign_of_life(where) is None)
 
 
 @pytest.mark.usefixtures("renew_often")
@@ -382,7 +374,7 @@ def test_the_loss_of_a_remote_lease_is_known_before_the_next_write() -> None:
     lease = store.hold("flights")
     assert not lease.is_lost
     write_lease(where)
-    until(lambda: lease.is_lost)
+    wait_until(lambda: lease.is_lost)
     lease.leave()
     assert sign_of_life(where) is not None
 

@@ -24,6 +24,7 @@ from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
 from streamweave_lab.state.stores.postgres.connection import SilenceError
 from tests.postgres import Server
+from tests.waiting import until
 
 SIGNS = "its store", "cannot be", "is in use"
 
@@ -102,9 +103,9 @@ def graph(end: int = 3, every: float | None = None) -> sw.Graph:
 
 async def shows_why(run: Any) -> None:
     """Return when the Status names the store. That takes turns of the event loop."""
-    while not any(word in reason for reason in run.status().reasons for word in SIGNS):
-        assert run.failure is None
-        await asyncio.sleep(0.01)
+    await until(
+        run.status, lambda status: any(word in reason for reason in status.reasons for word in SIGNS), during=run
+    )
 
 
 @pytest.mark.parametrize("resume", [True, False])

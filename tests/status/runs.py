@@ -13,6 +13,7 @@ from typing import Any
 
 import streamweave_lab as sw
 from streamweave_lab import SqliteStore
+from tests.waiting import until
 
 Act = Callable[[Any], Awaitable[Any]]
 
@@ -75,8 +76,7 @@ async def stopped_while_draining(run: Any) -> None:
 
 async def replaced(run: Any) -> None:
     newer = waiting().start(replace="stop")
-    while newer.status().state != "running":  # noqa: ASYNC110 - there is nothing to wait for a start
-        await asyncio.sleep(0.01)
+    await until(lambda: newer.status().state == "running")
     await newer.stop()
 
 

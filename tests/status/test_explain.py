@@ -41,6 +41,7 @@ from streamweave_lab.testing.random_nodes import Version
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.examples import examples
 from tests.messages import mentions, wording
+from tests.waiting import until
 
 Document = Callable[..., Status]
 
@@ -172,8 +173,7 @@ def test_a_worker_that_hangs_is_named() -> None:
             "g", Replay("all", range(100)) >> Map("work", wait, workers=1, on="threads") >> Count("end")
         ).start()
         await asyncio.to_thread(begun.wait)
-        while (status := run.status()).bottleneck is None:  # noqa: ASYNC110 - a Status has no event
-            await asyncio.sleep(0.01)
+        status = await until(run.status, lambda status: status.bottleneck is not None)
         released.set()
         await run.stop()
         return status

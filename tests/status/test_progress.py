@@ -70,7 +70,7 @@ def graph_of(paths, capacity=None):
 def test_the_share_done_and_the_time_left_are_right_all_along(kind, capacity):
     async def main():
         run, looks = graph_of(GRAPHS[kind](), capacity).start(), []
-        while not run.settled:
+        while not run.settled:  # not a wait: it takes samples
             await asyncio.sleep(0.5)
             looks.append(run.status())
         return looks

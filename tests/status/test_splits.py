@@ -27,8 +27,8 @@ from streamweave_lab.status.shards.combined import combine, nodes_of_shard
 from streamweave_lab.testing.loop import run_virtual
 from tests.cli.commands.test_diagnosis_shown import drawn
 from tests.http.helpers import TOKEN
-from tests.jupyter.panels.test_drawer import until
 from tests.status.in_splits import Topic, append, folder
+from tests.waiting import until
 
 OPEN = {"do": "drawer", "id": "1", "view": "v", "turn": 1, "splits": "logs"}
 HOSTS = {name: range(100, 110) for name in ("a.log", "b.log", "c.log", "old.log")}

@@ -413,6 +413,7 @@ async def a_death_from_lack_of_memory(world: World, process: Process) -> None:
     await keys_that_are_never_forgotten(world, process)
     world.memory_limit = 1_000_000
     await until(world, world.begins)
+    # not a wait: it plays the system, which kills what has no memory left
     while process.scrapes[-1].status.processes[0].memory.ratio < 1:  # noqa: ASYNC110 - as the system would
         await asyncio.sleep(MINUTE)
     process.kill(stays_down=True)
@@ -565,7 +566,7 @@ async def never_came_up(world: World, process: Process) -> None:
 async def a_kill_loop(world: World, process: Process) -> None:
     """Each process runs out of memory after a minute and a half."""
     await until(world, world.begins)
-    while world.is_troubled:
+    while world.is_troubled:  # not a wait: it kills again and again
         process.kill(stays_down=True)
         await asyncio.sleep(20)
         process.start()

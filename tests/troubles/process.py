@@ -138,7 +138,7 @@ class Process:
     # --- Scrapes ---
 
     async def scrape_until(self, end: float) -> None:
-        while self._next_scrape <= end:
+        while self._next_scrape <= end:  # not a wait: it plays Prometheus
             await asyncio.sleep(self._next_scrape - self.world.now)
             self._scrape_until(self.world.now + 1e-6)
 

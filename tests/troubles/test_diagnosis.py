@@ -10,7 +10,6 @@ import sys
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
-from threading import Event
 from typing import Any
 from unittest.mock import patch
 
@@ -26,6 +25,7 @@ from tests.troubles import process, trials
 from tests.troubles.causes import CAUSES
 from tests.troubles.services import SERVICES
 from tests.troubles.trials import Case, cases
+from tests.waiting import wait_until
 
 NAMED = {
     Cause.LATE_ITEMS: ("late items", "one late item", "partly late items", "late items that are kept"),
@@ -122,10 +122,11 @@ class ServedProcess(process.Process):
 def written(host: Any) -> None:
     """Wait until the writer's thread has written what the recorder has seen."""
     if (writer := host and host.recording and host.recording._writer) is not None:
-        while (
-            not writer.done.done() and (writer._heartbeat or writer._busy_since is not None) and not writer._is_failing
-        ):
-            Event().wait(0.001)
+
+        def is_idle() -> bool:
+            return not writer._heartbeat and writer._busy_since is None
+
+        wait_until(lambda: writer.done.done() or is_idle() or writer._is_failing, every=0.001)
 
 
 def diagnoses(case: Case) -> dict[str, Diagnosis]:

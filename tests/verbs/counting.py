@@ -10,6 +10,7 @@ from typing import Any
 
 import streamweave_lab as sw
 from streamweave_lab.http.server.access import Limits
+from tests.waiting import until
 
 KINDS = ("local", "remote", "cluster")
 PATIENCE = 120
@@ -104,7 +105,7 @@ class Starter:
             server = self._undo.enter_context(run.serve(limits=Limits(rate=1e6, burst=1_000_000)))
             run = await asyncio.to_thread(sw.attach, server.url, server.token, timeout=PATIENCE)
             self._undo.callback(run.detach)
-        await until(run, arrived)
+        await until(run.status, arrived)
         return run
 
     def assert_each_once(self) -> None:
@@ -116,11 +117,3 @@ class Starter:
 
 def arrived(status: sw.Status) -> int:
     return status.node("all").items_in["in"]
-
-
-async def until(run: sw.Run, what: Callable[[sw.Status], Any]) -> Any:
-    """Return what `what` finds in the Status, as soon as that is true."""
-    async with asyncio.timeout(PATIENCE):
-        while not (found := what(run.status())):  # noqa: ASYNC110 - a Status has no event
-            await asyncio.sleep(0.01)
-    return found

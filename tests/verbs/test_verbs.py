@@ -27,7 +27,8 @@ from streamweave_lab.errors import (
     StreamweaveError,
 )
 from streamweave_lab.jupyter.extension import end_runs
-from tests.verbs.counting import KINDS, PATIENCE, Starter, WithVerify, arrived, until
+from tests.verbs.counting import KINDS, PATIENCE, Starter, WithVerify, arrived
+from tests.waiting import until
 
 
 def on_a_loop(test: Callable[..., Any]) -> Callable[..., None]:
@@ -71,7 +72,7 @@ def run(shared) -> Any:
     if run.status().state == "paused":
         run.ask("resume").result(PATIENCE)
     number = starter.own.ask("configure", starter.settings()).result(PATIENCE).version
-    asyncio.run(until(run, lambda status: status.config.version == number))
+    asyncio.run(until(run.status, lambda status: status.config.version == number))
     return run
 
 
@@ -94,9 +95,9 @@ def settings_of(run: sw.Run) -> tuple[int, dict[str, Any]]:
 @on_a_loop
 async def test_the_status_follows_the_run_and_explain_reads_it(run):
     assert isinstance(run, sw.Run)
-    before = await until(run, lambda status: status.ready and status)
+    before = await until(run.status, lambda status: status.ready)
     assert (before.state, run.settled, run.failure, run.dropped) == ("running", False, None, {})
-    await until(run, lambda status: arrived(status) > arrived(before))
+    await until(run.status, lambda status: arrived(status) > arrived(before))
     assert "run.started" in [event.event for event in run.events]
     assert f"{run.name} is ready" in str(run.explain())
     assert [each.facts["node"] for each in run.explain().of("spread")] == ["picky"] * bool(before.shards)
@@ -152,7 +153,7 @@ async def test_a_paused_run_moves_only_by_steps_until_it_is_resumed(run):
     before = arrived(run.status())
     await run.resume()
     assert run.status().state == "running"
-    await until(run, lambda status: arrived(status) > before)
+    await until(run.status, lambda status: arrived(status) > before)
 
 
 @on_a_loop
@@ -263,7 +264,7 @@ async def test_each_rollback_goes_one_version_further_back_under_a_new_number(ru
 @on_a_loop
 async def test_a_rollback_does_not_wait_until_the_change_has_been_watched(run):
     watched = asyncio.ensure_future(run.configure({"limit": 50}, 600.0))
-    await until(run, lambda status: status.config.values["limit"] == 50)
+    await until(run.status, lambda status: status.config.values["limit"] == 50)
     assert not (await run.configure(limit=101)).applied, "a wrong request does not wait either"
     assert not watched.done()
     assert (await run.rollback()).applied
@@ -318,7 +319,9 @@ async def test_a_change_that_fails_a_node_is_never_reported_as_applied(starter, 
         return
     # A shard can return to its last commit, so the run continues with the version before.
     assert (report.rolled_back, report.version, why in report.refused[0]) == (True, 3, True)
-    await until(run, lambda status: {(each.config_version, each.state) for each in status.shards} == {(3, "running")})
+    await until(
+        run.status, lambda status: {(each.config_version, each.state) for each in status.shards} == {(3, "running")}
+    )
     assert (await run.drain(PATIENCE)).complete
     starter.assert_each_once()
 
@@ -328,12 +331,12 @@ async def test_all_shards_roll_back_when_one_fails_with_a_change_that_was_report
     with closing(Starter("cluster", tmp_path, scheduler)) as starter:
         run = await starter.start()
         watched = asyncio.ensure_future(run.configure({"mode": f"crash with {tmp_path / 'now'}"}, 600.0))
-        await until(run, lambda status: status.config.version == 2)
+        await until(run.status, lambda status: status.config.version == 2)
         await run.pause()  # which ends the watching
         assert (await watched).applied
         await run.resume()
         (tmp_path / "now").touch()
-        await until(run, lambda status: status.config.version == 3)
+        await until(run.status, lambda status: status.config.version == 3)
         assert (run.config.mode, run.history.of(2).outcome) == ("well", "rolled_back")
         assert (await run.drain(PATIENCE)).complete
         starter.assert_each_once()
@@ -389,7 +392,7 @@ async def test_a_run_that_was_suspended_twice_resumes_where_it_was(starter):
 async def test_a_stop_counts_what_it_drops_and_ends_a_change_that_is_being_watched(starter):
     run = await starter.start()
     watched = asyncio.ensure_future(run.configure({"limit": 50}, 600.0))
-    await until(run, lambda status: status.config.version == 2)
+    await until(run.status, lambda status: status.config.version == 2)
     first, second = await asyncio.gather(run.stop(), run.stop())
     status = await run.done()
     assert first.dropped == second.dropped
@@ -413,9 +416,12 @@ async def test_a_newer_run_replaces_the_one_of_its_name_wherever_that_is(schedul
         assert (await first.stop()).replaced_by == f"replaced by a newer run of {starter.name!r}"
         assert "run.replaced" in [event.event for event in second.events]
     starter.own = first = second = None
-    while isinstance(sw.runs()[starter.name], BaseRun):  # a timer holds it for a moment longer
-        await asyncio.sleep(0.1)
+
+    def is_let_go():
         gc.collect()
+        return not isinstance(sw.runs()[starter.name], BaseRun)
+
+    await until(is_let_go, every=0.1)  # a timer holds it for a moment longer
     with pytest.raises(StreamweaveError, match="keep it in a variable"):
         sw.runs()[starter.name]["all"]
     assert (await sw.runs()[starter.name].done()).state == "stopped"
@@ -429,7 +435,7 @@ async def test_a_run_on_workers_that_cannot_start_leaves_the_earlier_run_in_its_
         monkeypatch.setattr(messages, "machine", lambda: here)
         with pytest.raises(GraphError, match="same versions"):
             await starter.start(kind="cluster")
-        await until(first, lambda status: "run.not_replaced" in [event.event for event in status.events])
+        await until(first.status, lambda status: "run.not_replaced" in [event.event for event in status.events])
         assert sw.runs()[starter.name] is first
         assert first.status().state == "running"
 

@@ -17,6 +17,7 @@ from streamweave_lab.connectors import CSVFile, JSONLinesFile, Lines
 from streamweave_lab.errors import ConfigError, RunFailedError, StateError, StoreHeldError, StreamweaveError
 from streamweave_lab.state import system_files
 from streamweave_lab.testing import Drive
+from tests.waiting import until
 
 ROWS = [{"n": n} for n in range(100)]
 STORES = {"folder": lambda folder: sw.FolderStore(folder / "state"), "SQLite": lambda f: sw.SqliteStore(f / "state.db")}
@@ -61,9 +62,7 @@ def test_the_clock_measures_less_than_a_time_slice():
 def test_a_paced_source_continues_although_a_busy_loop_calls_its_timers_early():
     async def main():
         run = sw.Graph("g", sw.Replay("numbers", range(10), every=0.005) >> sw.Collect("out")).start()
-        async with asyncio.timeout(20):
-            while not run.settled:  # noqa: ASYNC110 - this is what keeps the loop busy
-                await asyncio.sleep(0)
+        await until(lambda: run.settled, every=0)  # this is what keeps the loop busy
         return run["out"].items
 
     assert asyncio.run(main()) == [*range(10)]
@@ -155,17 +154,12 @@ def test_the_writer_of_a_followed_log_can_rotate_it(tmp_path):
     async def main():
         run = sw.Graph("g", Lines("log", log, follow=True) >> sw.Collect("out")).start()
 
-        async def until(lines):
-            async with asyncio.timeout(20):
-                while len(run["out"].items) < lines:  # noqa: ASYNC110
-                    await asyncio.sleep(0.01)
-
-        await until(1)
+        await until(lambda: len(run["out"].items) >= 1)
         with log.open("a") as file:
             file.write("two\n")
         log.rename(tmp_path / "app.log.1")
         log.write_text("three\n")
-        await until(3)
+        await until(lambda: len(run["out"].items) >= 3)
         await run.drain()
         return run["out"].items
 

@@ -13,6 +13,7 @@ from typing import Any
 import streamweave_lab as sw
 from tests.benchmarks.jupyter.kernels import Kernel
 from tests.benchmarks.report import Result, alone, answer, median, percentile, sized, told
+from tests.waiting import until
 
 SECONDS = sized(6.0, quick=3.0)
 
@@ -75,12 +76,6 @@ def _arrived(status: sw.Status) -> int:
     return status.node("end").items_in["in"]
 
 
-async def _until(run: Any, condition: Callable[[sw.Status], Any]) -> None:
-    async with asyncio.timeout(120):
-        while not condition(run.status()):  # noqa: ASYNC110 - a Status has no event
-            await asyncio.sleep(0.02)
-
-
 async def _rate(run: Any, warm_up: float) -> float:
     await asyncio.sleep(warm_up)
     before = run.status()
@@ -94,7 +89,7 @@ async def _behind_slow_step(way: str) -> dict[str, float]:
     reloads, drains = [], []
     for seconds in (0.0, 1.0, SECONDS):
         run = _slow_graph(WAYS[way]).start(Settings(), workers=2)
-        await _until(run, _arrived)
+        await until(run.status, _arrived)
         await asyncio.sleep(seconds)
         began = perf_counter()
         assert (await run.configure(number=1)).applied
@@ -110,9 +105,9 @@ async def _until_full_rate(job: sw.Graph, node: str) -> dict[str, float]:
     import numpy as np
 
     run = job.start(workers=2)
-    await _until(run, lambda status: status.state == "running")
+    await until(run.status, lambda status: status.state == "running")
     began, counts = time(), {0.0: 0}
-    while time() < began + 4 + SECONDS:
+    while time() < began + 4 + SECONDS:  # not a wait: it takes samples
         await asyncio.sleep(0.05)
         status = run.status()
         counts[max(0.0, status.taken_at - began)] = status.node(node).items_in["in"]
@@ -135,7 +130,7 @@ async def _measured(kind: str) -> dict[str, float]:
         return {"rate": await _rate(here, 0.5), "stop": (await here.stop()).seconds}
     began = perf_counter()
     run = graph(heavy if kind == "heavy" else light, has_idle_sink=kind == "idle sink").start(Settings(), workers=2)
-    await _until(run, _arrived)
+    await until(run.status, _arrived)
     found = {"start": perf_counter() - began, "rate": await _rate(run, 3.0)}
     if kind == "heavy":
         seconds = []
@@ -148,7 +143,7 @@ async def _measured(kind: str) -> dict[str, float]:
     elif kind == "exchange":
         victim, killed = run.status().shards[0], time()
         os.kill(int(victim.worker.rpartition(":")[2]), signal.SIGKILL)
-        await _until(run, lambda status: status.shards[0].committed_at > killed)
+        await until(run.status, lambda status: status.shards[0].committed_at > killed)
         found["recover"] = run.status().shards[0].committed_at - killed
     report = await run.drain()
     assert report.complete
@@ -159,7 +154,7 @@ def _cell_seconds(options: str) -> float:
     """Return the median time of a cell in a real kernel while the heavy job runs."""
     with Kernel() as kernel:
         kernel.cell(f"import tests.benchmarks.cluster.cluster as job; run = job.graph(job.heavy).start({options})")
-        kernel.cell("await job._until(run, job._arrived); await job.asyncio.sleep(2)")
+        kernel.cell("await job.until(run.status, job._arrived); await job.asyncio.sleep(2)")
         seconds = median([kernel.timed_cell() for _ in range(300)])
         kernel.cell("await run.stop()")
     return seconds

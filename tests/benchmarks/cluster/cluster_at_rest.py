@@ -15,9 +15,10 @@ import psycopg
 
 import streamweave_lab as sw
 from streamweave_lab.connectors import Lines
-from tests.benchmarks.cluster.cluster import _arrived, _rate, _until, graph, light
+from tests.benchmarks.cluster.cluster import _arrived, _rate, graph, light
 from tests.benchmarks.report import Result, alone, answer, median, percentile, sized, told
 from tests.postgres import Server
+from tests.waiting import until
 
 KEYS = 100_000
 SECONDS = sized(20.0, quick=5.0)
@@ -37,7 +38,7 @@ async def _idle(server: Server, folder: Path) -> dict[str, float]:
     count = sw.Reduce("count", lambda n, _: n + 1, initial=0, key=str)
     users = sw.Graph("users", Lines("lines", folder / "keys.txt", follow=True) >> count >> sw.Count("end"))
     run = users.start(workers=2, store=sw.PostgresStore(server.url))
-    await _until(run, lambda status: _arrived(status) == KEYS)
+    await until(run.status, lambda status: _arrived(status) == KEYS)
     await asyncio.sleep(_SETTLE_SECONDS)
     here, database = psutil.Process(), psutil.Process(server.pid)
     theirs = {database, *database.children()}
@@ -57,7 +58,7 @@ async def _idle(server: Server, folder: Path) -> dict[str, float]:
 async def _loaded(server: Server, _: Path, shards: int) -> dict[str, float]:
     """Exchange numbers at full speed, and count the connections of each process meanwhile."""
     run = graph(light).start(workers=2, shards=shards, store=sw.PostgresStore(server.url))
-    await _until(run, _arrived)
+    await until(run.status, _arrived)
     workers = [psutil.Process(int(name.rpartition(":")[2])) for name in run.status().cluster.workers]
     rate, most = asyncio.create_task(_rate(run, 3.0)), 0
     while not (await asyncio.wait([rate], timeout=0.25))[0]:
@@ -90,7 +91,7 @@ async def _latency(server: Server, _: Path) -> dict[str, float]:
     run = sw.Graph("answers", Arrivals("arrivals") >> newest >> age >> sw.Collect("end")).start(
         workers=2, store=sw.PostgresStore(server.url)
     )
-    await _until(run, lambda status: _arrived(status) >= _WARM_UP)
+    await until(run.status, lambda status: _arrived(status) >= _WARM_UP)
     await asyncio.sleep(SECONDS)
     await run.checkpoint()
     ages = [age for _, age in sorted(run["end"].items)[_WARM_UP:]]

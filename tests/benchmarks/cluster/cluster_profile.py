@@ -11,8 +11,9 @@ from typing import Any
 
 import psutil
 
-from tests.benchmarks.cluster.cluster import SECONDS, _arrived, _until, graph, heavy
+from tests.benchmarks.cluster.cluster import SECONDS, _arrived, graph, heavy
 from tests.benchmarks.report import Result, alone, answer, median, told
+from tests.waiting import until
 
 JOB = "the Reduce, with the user's function"
 _NODES = {"Reduce": JOB, "Send": "hashing keys and filling blocks"}
@@ -67,7 +68,7 @@ async def _used(run: Any) -> Counter[str]:
 
 async def _measured() -> dict[str, float]:
     run = graph(heavy).start(workers=2)
-    await _until(run, _arrived)
+    await until(run.status, _arrived)
     await _ask_all(run, _meter)
     await asyncio.sleep(3)
     before, began = await _used(run), time.perf_counter()

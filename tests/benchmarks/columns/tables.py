@@ -159,7 +159,7 @@ def _peers(folder: Path) -> dict[str, float]:
 async def _waits(job: Any) -> list[float]:
     """Return the milliseconds that a task which sleeps again and again has to wait for the loop, while the job runs."""
     run, waits = sw.Graph("job", job >> sw.Count("out")).start(), []
-    while not run.settled:
+    while not run.settled:  # not a wait: it takes samples
         began = perf_counter()
         await asyncio.sleep(0.001)
         waits.append((perf_counter() - began - 0.001) * 1e3)

@@ -71,7 +71,7 @@ async def _measured(system: str, address: str, step: float, store: sw.SqliteStor
     path = getattr(c, system)("in", address, NAME) >> sw.Map("slow", slow) >> sw.Count("all")
     process, memory = psutil.Process(), []
     run, began = sw.Graph("backlog", path).start(store=store), perf_counter()
-    while (seconds := perf_counter() - began) < SECONDS:
+    while (seconds := perf_counter() - began) < SECONDS:  # not a wait: it takes samples
         memory.append((seconds, process.memory_info().rss / 2**20))
         await asyncio.sleep(0.1)
     began = perf_counter()

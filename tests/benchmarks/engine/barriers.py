@@ -13,6 +13,7 @@ import streamweave_lab as sw
 from streamweave_lab.connectors import SQLiteTable
 from tests.benchmarks.report import Result, alone, answer, told
 from tests.planted import Settings, spend
+from tests.waiting import until
 
 BAR = 2.0
 _RARE_UNTIL = 200_000
@@ -50,8 +51,7 @@ CASES = ("a blocking step", "an awaited step", "a rare branch that has got all i
 async def _measured(case: str, place: str, folder: Path) -> dict[str, float]:
     workers: dict[str, Any] = {"workers": 2} if place == "two workers" else {}
     run: Any = _graph(case, folder).start(Settings(), **workers)
-    while not run.status().node("slow").items_in["in"]:  # noqa: ASYNC110 - a Status has no event
-        await asyncio.sleep(0.05)
+    await until(lambda: run.status().node("slow").items_in["in"], seconds=600, every=0.05)
     await asyncio.sleep(4 if workers else 1)
     began = perf_counter()
     assert (await run.configure(number=1)).applied

@@ -41,7 +41,7 @@ async def _chains() -> list[float]:
     """How long four turns of the loop take: a request to a kernel needs as many."""
     loop, chains = asyncio.get_running_loop(), []
     end = loop.time() + SECONDS
-    while loop.time() < end:
+    while loop.time() < end:  # not a wait: it takes samples
         await asyncio.sleep(0.005)
         began = loop.time()
         for _ in range(4):

@@ -27,6 +27,7 @@ class Ticks(sw.AsyncSource[float]):
             due += 1 / self.rate
             if (spare := due - perf_counter()) > 0.002:
                 await asyncio.sleep(spare)
+            # not a wait: the source keeps its pace
             while perf_counter() < due:  # noqa: ASYNC110 - nobody tells when a moment has come
                 await asyncio.sleep(0)
             yield [perf_counter()]

@@ -11,6 +11,7 @@ from typing import Any
 
 import streamweave_lab as sw
 from tests.benchmarks.report import Result, alone, answer, median, told
+from tests.waiting import until
 
 KEYS = 10_000
 GROUP = f"A hand-over of {KEYS:,} keys"
@@ -44,8 +45,7 @@ async def _measured(name: str) -> dict[str, float]:
     run = graph.start()
     for key in range(KEYS):
         rows.put_nowait({"key": key, "value": 1.5, "at": 1.0})
-    while run.status().node("keyed").items_in["in"] < KEYS:  # noqa: ASYNC110 - no event says so
-        await asyncio.sleep(0.05)
+    await until(lambda: run.status().node("keyed").items_in["in"] >= KEYS, seconds=600, every=0.05)
     seconds = []
     for _ in range(5):
         began = perf_counter()

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import streamweave_lab as sw
 from tests.benchmarks.report import Result, alone, answer, sized, told
+from tests.waiting import until
 
 KEYS = sized(1_000_000, quick=200_000)
 CHANGED = KEYS // 1000
@@ -44,7 +45,7 @@ class _Folder:
 async def _longest_hold(run: sw.LocalRun) -> float:
     """Take a checkpoint, and return the most processor time that the loop spent between two turns of this task."""
     saving, longest = asyncio.ensure_future(run.checkpoint()), 0.0
-    while not saving.done():
+    while not saving.done():  # not a wait: it takes samples
         before = time.thread_time()
         await asyncio.sleep(0.001)
         longest = max(longest, time.thread_time() - before)
@@ -60,8 +61,7 @@ async def _measured(path: str) -> dict[str, float]:
     holds: list[float] = []
     # From the first base to the next one, so that one compaction is in the mean.
     while len(sizes) < 2 or sizes[-1] < sizes[0] / 2:
-        while run["end"].count < KEYS + CHANGED * len(sizes):  # noqa: ASYNC110 - a count has no event
-            await asyncio.sleep(0.002)
+        await until(lambda: run["end"].count >= KEYS + CHANGED * len(sizes), seconds=600, every=0.002)
         holds.append(await _longest_hold(run))
         sizes.append(folder.new_bytes())
         run["keys"].due += chance.sample(range(KEYS), CHANGED)

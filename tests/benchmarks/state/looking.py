@@ -12,6 +12,7 @@ from typing import Any
 import streamweave_lab as sw
 from streamweave_lab.tables.rows import Query, read_page
 from tests.benchmarks.report import Result, alone, answer, sized, told
+from tests.waiting import until
 
 KEYS = sized(1_000_000, quick=50_000)
 BAR = 20.0
@@ -37,7 +38,7 @@ LOOKS: dict[str, tuple[Callable[[Any], Awaitable[Any]], float | None]] = {
 async def _longest_hold(look: Awaitable[Any]) -> float:
     """The most processor time between two turns of the loop, in milliseconds."""
     task, longest, before = asyncio.ensure_future(look), 0.0, process_time()
-    while not task.done():
+    while not task.done():  # not a wait: it takes samples
         await asyncio.sleep(0.0005)
         now = process_time()
         longest, before = max(longest, now - before), now
@@ -50,8 +51,7 @@ async def _holds(name: str) -> dict[str, float]:
     many = sw.Replay("many", range(KEYS), time=float) >> node >> sw.Count("out")
     more = sw.Replay("more", range(KEYS, 2 * KEYS), time=float, every=0.005) >> node
     run = sw.Graph("looked_at", many, more).start()
-    while run.status().node("many").sent < KEYS:  # noqa: ASYNC110 - a Status has no event
-        await asyncio.sleep(0.2)
+    await until(lambda: run.status().node("many").sent >= KEYS, seconds=600, every=0.2)
     await asyncio.sleep(0.5)
     gc.collect()  # or the collector's first look at the new keys would be measured
     found = {what: await _longest_hold(look(run)) for what, (look, _) in LOOKS.items()}

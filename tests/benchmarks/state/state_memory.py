@@ -18,6 +18,7 @@ from typing import Any
 
 import streamweave_lab as sw
 from tests.benchmarks.report import Result, alone, answer, sized, told
+from tests.waiting import until
 
 MEGABYTES = sized(200, quick=60)
 BAR = 1.3
@@ -97,8 +98,7 @@ def graph_with(name: str) -> sw.Graph:
 async def feed(run: sw.LocalRun, numbers: range) -> None:
     """Send a row for each number, and wait until the node has had them."""
     run["orders"].due = numbers
-    while run["orders"].due:  # noqa: ASYNC110 - it has no event
-        await asyncio.sleep(0.02)
+    await until(lambda: not run["orders"].due, seconds=600, every=0.02)
     await asyncio.sleep(0.3)
 
 

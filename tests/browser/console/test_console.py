@@ -21,11 +21,12 @@ from tests.browser.cells import (
     open_tab,
     wait_for_more,
 )
+from tests.browser.pauses import pumping, until_quiet, watch_that_nothing_happens
 from tests.browser.traffic import Traffic
+from tests.waiting import wait_until
 
 if TYPE_CHECKING:
     from tests.browser.lab import Lab
-    from tests.browser.notebook import Notebook
 
 pytestmark = pytest.mark.browser
 
@@ -62,11 +63,7 @@ def test_two_cells_and_a_second_browser_show_the_same_run(lab: Lab) -> None:
     book.run(2)
     for console in (first, second, third):
         console.get_by_text("paused · up").wait_for(timeout=120_000)
-    for _ in range(100):  # until the last frame is there
-        if items_in(first) == items_in(second) == items_in(third):
-            break
-        book.page.wait_for_timeout(100)
-    assert items_in(first) == items_in(second) == items_in(third)
+    wait_until(lambda: items_in(first) == items_in(second) == items_in(third), pause=pumping(book.page))
     assert book.problems == other.problems == []
     other.close()
     book.shut_down()
@@ -113,22 +110,12 @@ def test_a_frame_is_one_small_message_and_none_goes_back(lab: Lab) -> None:
     wait_for_more(book, live(book), 50)  # what the page was told when it began to look has come
     traffic.clear()
     began = time.monotonic()
-    book.page.wait_for_timeout(4000)
+    watch_that_nothing_happens(book.page, 4)  # but the frames
     seconds = time.monotonic() - began  # a busy machine keeps the page waiting longer
     assert seconds <= len(traffic.received) <= 4 * seconds + 4  # four a second, where the machine has time for them
     assert max(traffic.received) <= 2048
     assert traffic.sent == []
     book.shut_down()
-
-
-def until_quiet(book: Notebook, traffic: Traffic, milliseconds: int, most: int) -> None:
-    """Wait until no more messages than that come in such a time: what was on its way has come."""
-    for _ in range(60):
-        traffic.clear()
-        book.page.wait_for_timeout(milliseconds)
-        if len(traffic.received) <= most:
-            return
-    raise AssertionError(f"{len(traffic.received)} messages in {milliseconds} ms")
 
 
 @pytest.mark.long
@@ -140,9 +127,9 @@ def test_nothing_is_sent_while_it_cannot_be_seen(lab: Lab) -> None:
     notebook = "window.jupyterapp.shell.currentWidget.content"
     book.page.evaluate(f"() => {notebook}.hide()")  # as when another tab is before it
     console.wait_for(state="hidden")
-    until_quiet(book, traffic, 1000, most=0)
+    until_quiet(book.page, traffic, 1, most=0)
     traffic.clear()
-    book.page.wait_for_timeout(5000)
+    watch_that_nothing_happens(book.page, 5)
     assert traffic.received == []
     book.page.evaluate(f"() => {notebook}.show()")
     before = items_in(console)
@@ -158,10 +145,10 @@ def test_nothing_but_a_sign_of_life_is_sent_while_nothing_changes(lab: Lab) -> N
     book = lab.open([STILL], traffic=traffic)
     book.run(0)
     console = live(book)
-    until_quiet(book, traffic, 2000, most=1)
+    until_quiet(book.page, traffic, 2, most=1)
     traffic.clear()
     began = time.monotonic()
-    book.page.wait_for_timeout(4500)
+    watch_that_nothing_happens(book.page, 4.5)  # but the signs of life
     assert 1 <= len(traffic.received) <= (time.monotonic() - began) / 2 + 1
     assert not console.locator(".sw-notice").is_visible()  # silence is not mistaken for a busy kernel
     assert "running · up" in console.locator(".sw-facts").inner_text()
@@ -280,7 +267,7 @@ def test_a_paused_run_has_no_time_left_and_its_reload_waits_until_it_is_resumed(
     apply = console.locator("button[data-do='apply']")
     assert apply.is_disabled()
     book.screenshot("console-paused-reload", of=console)
-    book.page.wait_for_timeout(4000)
+    watch_that_nothing_happens(book.page, 4)  # to the estimate: paused time must not count
     console.locator("button[data-do='pause']").click()
     left.get_by_text(" left").wait_for(timeout=120_000)
     minutes = left.inner_text().removesuffix("\u202fmin left")

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.cells import REFUSING, STEADY, live, number_of, open_tab
+from tests.browser.cells import REFUSING, STEADY, live, number_of, open_tab, wait_for_more
+from tests.browser.pauses import watch_that_nothing_happens
 
 if TYPE_CHECKING:
     from playwright.sync_api import Locator
@@ -149,7 +150,7 @@ def test_a_kernel_that_is_gone_is_told_of(lab: Lab) -> None:
 def test_the_heap_stays_flat(lab: Lab) -> None:
     book = lab.open([STEADY], fresh=True)
     book.run(0)
-    live(book)
+    console = live(book)
     session = book.page.context.new_cdp_session(book.page)
 
     def heap() -> float:
@@ -157,8 +158,8 @@ def test_the_heap_stays_flat(lab: Lab) -> None:
         used: float = session.send("Runtime.getHeapUsage")["usedSize"]
         return used / 1e6
 
-    book.page.wait_for_timeout(10_000)
+    wait_for_more(book, console, 1000)  # the first frames fill caches
     before = heap()
-    book.page.wait_for_timeout(20_000)
+    watch_that_nothing_happens(book.page, 20)
     assert heap() - before < 1.0  # MB; a minute of frames is a quarter of that
     book.shut_down()

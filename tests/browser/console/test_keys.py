@@ -8,6 +8,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.console.test_console import STEADY, live
+from tests.browser.pauses import watch_that_nothing_happens
 from tests.examples import few_or_many
 
 if TYPE_CHECKING:
@@ -34,6 +35,12 @@ _NOTEBOOK = """() => {
     const cells = widgets.map(({ model: m }) => [m.id, m.type, m.sharedModel.getSource(), m.executionCount]);
     return JSON.stringify([cells, activeCellIndex, mode, document.querySelectorAll(".jp-Dialog").length]);
 }"""
+_NOTE_THE_SAVE = """() => {
+    globalThis.hasSaved = false;
+    window.jupyterapp.commands.commandExecuted.connect((_, { id, result }) => {
+        if (id === "docmanager:save") result.then(() => { globalThis.hasSaved = true; });
+    });
+}"""
 
 
 def press(book: Notebook, keys: list[str]) -> None:
@@ -41,7 +48,7 @@ def press(book: Notebook, keys: list[str]) -> None:
     before = book.page.evaluate(_NOTEBOOK)
     for key in keys:
         book.page.keyboard.press(key)
-    book.page.wait_for_timeout(300)  # commands are carried out later
+    watch_that_nothing_happens(book.page, 0.3)  # commands are carried out later
     assert book.page.evaluate(_NOTEBOOK) == before
 
 
@@ -129,8 +136,9 @@ def test_the_key_for_saving_works_in_the_console_and_in_the_table_of_a_sink(lab:
     book.run(1)
     for place in [live(book).locator(".sw-tabs [type=search]"), book.cell(1).locator("thead button")]:
         place.first.click()
+        book.page.evaluate(_NOTE_THE_SAVE)
         with book.page.expect_response(lambda answer: answer.request.method == "PUT" and "/contents/" in answer.url):
             book.page.keyboard.press("ControlOrMeta+s")
         expect(place.first).to_be_focused()
-        book.page.wait_for_timeout(1000)  # JupyterLab ignores the key while it is still saving
+        book.page.wait_for_function("() => globalThis.hasSaved")  # JupyterLab ignores the key while it is still saving
     book.shut_down()

@@ -9,8 +9,9 @@ import subprocess
 import sys
 from collections import Counter
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
-from time import monotonic, sleep
+from time import monotonic
 from urllib.parse import quote
 
 import httpx
@@ -23,6 +24,7 @@ import streamweave_lab as sw
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import main
 from tests.postgres import PASSWORD
+from tests.waiting import wait_until
 
 ROOT = Path(__file__).parents[3]
 PATIENCE = 120.0
@@ -111,12 +113,7 @@ def states(port: int) -> Counter[str]:
     return Counter(shard["state"] for shard in asked.raise_for_status().json()["shards"])
 
 
-def wait_for(what, process):
-    until = monotonic() + PATIENCE
-    while not what():
-        assert process.poll() is None, Path("log").read_text()
-        assert monotonic() < until, Path("log").read_text()
-        sleep(0.05)
+wait_for = partial(wait_until, story=Path("log").read_text, every=0.05)
 
 
 def deploy(*options):
@@ -149,7 +146,7 @@ def test_the_commands_of_the_manifests_run_the_graph_and_end_in_time(pods):
         def start_worker():
             health = reserve()
             process = start(worker["containers"][0], dashboard_address=f"127.0.0.1:{health}")
-            wait_for(lambda: answers(f"http://127.0.0.1:{health}/health"), process)
+            wait_for(lambda: answers(f"http://127.0.0.1:{health}/health"), during=process)
             return process
 
         def end(process, pod, code):
@@ -161,7 +158,7 @@ def test_the_commands_of_the_manifests_run_the_graph_and_end_in_time(pods):
         health = reserve()
         at = {"port": scheduler_port, "dashboard_address": f"127.0.0.1:{health}"}
         leading = start(scheduler["containers"][0], **at)
-        wait_for(lambda: answers(f"http://127.0.0.1:{health}/health"), leading)
+        wait_for(lambda: answers(f"http://127.0.0.1:{health}/health"), during=leading)
         assert not answers(f"http://127.0.0.1:{health}/json/counts.json")
 
         waiting = start(coordinator["initContainers"][0])
@@ -170,12 +167,12 @@ def test_the_commands_of_the_manifests_run_the_graph_and_end_in_time(pods):
 
         port = reserve()
         running = start(coordinator["containers"][0], serve=f"127.0.0.1:{port}")
-        wait_for(lambda: answers(f"http://127.0.0.1:{port}/ready"), running)
+        wait_for(lambda: answers(f"http://127.0.0.1:{port}/ready"), during=running)
         assert states(port) == {"running": 4}
 
         other = start_worker()
         end(working, worker, 0)
-        wait_for(lambda: answers(f"http://127.0.0.1:{port}/ready") and states(port) == {"running": 4}, running)
+        wait_for(lambda: answers(f"http://127.0.0.1:{port}/ready") and states(port) == {"running": 4}, during=running)
 
         end(running, coordinator, Exit.DRAINED)
         end(other, worker, 0)
@@ -206,7 +203,7 @@ class Coordinators:
         container["args"] += more
         process = self.processes[number] = self.start(container, pod=f"plant-{number}", serve=self.addresses[number])
         paths = [container[f"{kind}Probe"]["httpGet"]["path"] for kind in ("startup", "liveness", "readiness")]
-        wait_for(lambda: all(answers(f"http://{self.addresses[number]}{path}") for path in paths), process)
+        wait_for(lambda: all(answers(f"http://{self.addresses[number]}{path}") for path in paths), during=process)
 
     def delete(self, number):
         if process := self.processes.pop(number, None):
@@ -217,8 +214,10 @@ class Coordinators:
         """Stand in for the successThreshold of the readiness probe."""
         process = self.processes[number]
         pid = f":{process.pid}"
-        wait_for(lambda: any(each.url and each.name.endswith(pid) for each in run.status().cluster.parts), process)
-        wait_for(lambda: run.status().ready, process)
+        wait_for(
+            lambda: any(each.url and each.name.endswith(pid) for each in run.status().cluster.parts), during=process
+        )
+        wait_for(lambda: run.status().ready, during=process)
 
 
 @pytest.mark.long

@@ -7,7 +7,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
-from time import monotonic, sleep
+from time import monotonic
 
 import httpx
 import pytest
@@ -17,6 +17,7 @@ from ephemeral_port_reserve import reserve
 
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import main
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -108,14 +109,6 @@ class Kubelet:
         return found
 
 
-def wait_for(what, process):
-    until = monotonic() + PATIENCE
-    while not what():
-        assert process.poll() is None, process.communicate()
-        assert monotonic() < until
-        sleep(0.05)
-
-
 @pytest.fixture
 def kubelet(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -132,12 +125,12 @@ def kubelet(tmp_path, monkeypatch):
 def test_what_the_manifest_says_starts_answers_reloads_ends_in_time_and_goes_on(kubelet):
     process = kubelet.start()
     try:
-        wait_for(lambda: kubelet.probe("startup") == 200, process)
-        wait_for(lambda: kubelet.probe("readiness") == 200, process)
-        wait_for(lambda: kubelet.probe("liveness") == 200, process)
+        wait_until(lambda: kubelet.probe("startup") == 200, during=process, every=0.05)
+        wait_until(lambda: kubelet.probe("readiness") == 200, during=process, every=0.05)
+        wait_until(lambda: kubelet.probe("liveness") == 200, during=process, every=0.05)
 
         kubelet.put({"plant.toml": "schema_version = 1\nleast = 7\n"})
-        wait_for(lambda: kubelet.status()["config"]["version"] == 2, process)
+        wait_until(lambda: kubelet.status()["config"]["version"] == 2, during=process, every=0.05)
         assert kubelet.status()["config"]["values"] == {"least": 7, "password": "**********"}
 
         began = monotonic()
@@ -153,7 +146,7 @@ def test_what_the_manifest_says_starts_answers_reloads_ends_in_time_and_goes_on(
 
     process = kubelet.start()
     try:
-        wait_for(lambda: kubelet.probe("readiness") == 200, process)
+        wait_until(lambda: kubelet.probe("readiness") == 200, during=process, every=0.05)
         assert "from checkpoint" in str(kubelet.status()["events"])
         process.send_signal(signal.SIGTERM)
         _, err = process.communicate(timeout=PATIENCE)

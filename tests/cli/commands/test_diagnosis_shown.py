@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -18,6 +17,7 @@ from streamweave_lab.cli.commands.top.view import frame
 from streamweave_lab.cli.main import main
 from tests.cli.conftest import Start
 from tests.jupyter.slow import shop, silent, slow
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -45,8 +45,7 @@ def drawn(status: sw.Status, *, colour: bool = False, height: int = 40) -> str:
 def stocked() -> Iterator[sw.LocalRun]:
     """A run that needs 50 s for the items in flight."""
     run = shop(500).start(host="thread")
-    while (ahead := run.status().to_drain) is None or ahead.seconds < 35:
-        time.sleep(0.05)
+    wait_until(lambda: run.status().to_drain, lambda ahead: ahead and ahead.seconds >= 35, every=0.05)
     yield run
     run.ask("stop").result(60)
 
@@ -79,8 +78,7 @@ def test_top_warns_before_a_drain_that_would_drop_items_and_offers_enough_time(s
     offered = re.search(r"w: allow (\d+) s .* items will be dropped after 5 s", controls.footer().plain)
     assert offered is not None
     controls.press("w")
-    while (drain := stocked.status().drain) is None:
-        time.sleep(0.01)
+    drain = wait_until(lambda: stocked.status().drain)
     assert drain.timeout == int(offered[1]) > 50
 
 

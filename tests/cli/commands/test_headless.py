@@ -9,13 +9,13 @@ import re
 import signal
 import subprocess
 from pathlib import Path
-from time import sleep
 
 import pytest
 
 from streamweave_lab.installation import VERSION
 from tests.cli.conftest import Start
 from tests.messages import mentions, wording
+from tests.waiting import wait_until
 
 Command = subprocess.Popen[str]
 
@@ -152,8 +152,7 @@ def test_the_quickstart_goes_on_where_nobody_reads_its_standard_error(start: Sta
     os.close(reading)
     command = start("quickstart", "--headless", stderr=writing)
     os.close(writing)
-    while command.poll() is None and not obeys(command.pid, signal.SIGTERM):
-        sleep(0.01)
+    wait_until(lambda: obeys(command.pid, signal.SIGTERM), during=command)
     command.send_signal(signal.SIGTERM)
     out, _ = command.communicate(timeout=120)
     assert command.returncode == 0

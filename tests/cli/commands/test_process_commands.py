@@ -15,6 +15,7 @@ from click.testing import CliRunner, Result
 import streamweave_lab as sw
 from streamweave_lab.cli.main import main
 from tests.messages import mentions, wording
+from tests.waiting import wait_until
 
 TOKEN = "a-token-that-nobody-guesses"
 
@@ -59,8 +60,7 @@ def run(settings: Path, tmp_path: Path) -> Iterator[sw.LocalRun]:
     """An endless run in a thread of its own, with a store."""
     graph = sw.Graph("endless", Numbers("n") >> sw.Filter("below", below, config=Settings) >> sw.Count("count"))
     run = graph.start(Settings.load(settings), host="thread", store=sw.SqliteStore(tmp_path / "state.db"))
-    while not run.status().ready:  # until what it begins with is in the store
-        time.sleep(0.01)
+    wait_until(run.status, lambda status: status.ready)  # then what it begins with is in the store
     yield run
     run.ask("stop").result(60)
 

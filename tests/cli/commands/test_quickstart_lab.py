@@ -6,8 +6,7 @@ import json
 import re
 import signal
 import subprocess
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -20,6 +19,7 @@ from streamweave_lab.jupyter.lab.quickstart import NAME, TAG, find
 from tests.browser.lab import CHROMIUM, FLAGS
 from tests.cli.conftest import Start
 from tests.messages import mentions
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.browser
 
@@ -76,7 +76,7 @@ class Opened:
         before = file.stat().st_mtime_ns
         self.page.keyboard.press("Escape")
         self.page.keyboard.press("Control+s")
-        until(lambda: file.stat().st_mtime_ns > before and bool(file.read_text()))
+        wait_until(lambda: file.stat().st_mtime_ns > before and bool(file.read_text()))
         return [cell for cell in json.loads(file.read_text())["cells"] if cell["cell_type"] == "code"]
 
 
@@ -88,13 +88,6 @@ def open_page(browser: Browser, address: str) -> Opened:
     page.goto(address, timeout=120_000)
     page.wait_for_selector(".jp-NotebookPanel .jp-Cell", timeout=120_000)
     return Opened(page, problems)
-
-
-def until(true: Callable[[], bool], seconds: float = 120) -> None:
-    give_up = time.monotonic() + seconds
-    while not true():
-        assert time.monotonic() < give_up
-        time.sleep(0.05)
 
 
 def above_and_below(file: Path) -> tuple[int, int]:

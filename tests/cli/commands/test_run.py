@@ -9,7 +9,6 @@ import socket
 import stat
 import subprocess
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -21,8 +20,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.ops.config.journal import Journal
 from tests.cli.conftest import Start
-from tests.http.helpers import until
 from tests.messages import mentions, wording
+from tests.waiting import wait_until
 
 Command = subprocess.Popen[str]
 
@@ -131,11 +130,8 @@ def ended(command: Command) -> tuple[int, str]:
 
 def until_rows(here: Path, count: int) -> None:
     """Wait until so many rows are in the file."""
-    give_up = time.monotonic() + 120
     rows = here / "rows.jsonl"
-    while not rows.exists() or rows.read_bytes().count(b"\n") < count:
-        assert time.monotonic() < give_up
-        time.sleep(0.02)
+    wait_until(lambda: rows.exists() and rows.read_bytes().count(b"\n") >= count)
 
 
 def test_a_finite_graph_runs_to_its_end(start: Start, here: Path) -> None:
@@ -153,7 +149,7 @@ def test_sigterm_drains_and_a_second_signal_stops(begin: Start, here: Path) -> N
     code, err = ended(command)
     assert (code, err.splitlines()[-1]) == (0, wording("sums was drained"))
     held = begin("plant:held")
-    until((here / "holding").exists)  # before the first item, a drain has nothing to wait for
+    wait_until((here / "holding").exists)  # before the first item, a drain has nothing to wait for
     held.send_signal(signal.SIGINT)
     said(held, "draining, at most 30 s; signal again to stop now")
     held.send_signal(signal.SIGINT)

@@ -2,7 +2,6 @@
 
 import asyncio
 import re
-from time import monotonic, sleep
 
 import pytest
 
@@ -14,6 +13,7 @@ from streamweave_lab.http.client import decoding
 from streamweave_lab.jupyter.magics import sentence
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import mentions, wording
+from tests.waiting import wait_until
 
 
 class KeysConfig(sw.Config):
@@ -42,10 +42,7 @@ def run(tmp_path):
 
 
 def shows(controls, wanted):
-    until = monotonic() + 60
-    while wanted not in controls.footer().plain:
-        assert monotonic() < until, controls.footer().plain
-        sleep(0.01)
+    wait_until(lambda: controls.footer().plain, lambda footer: wanted in footer)
 
 
 def test_without_anything_to_say_the_keys_are_named(run):

@@ -14,7 +14,7 @@ from streamweave_lab.runbooks.diagnosis import Cause, Sight, judge
 from streamweave_lab.runbooks.diagnosis.gathering import with_store
 from streamweave_lab.runbooks.endings import last_ending
 from tests.cli.conftest import Start
-from tests.http.helpers import until
+from tests.waiting import wait_until
 
 APP = """
 import asyncio, os, pathlib, signal, time
@@ -91,10 +91,10 @@ def serve(request: pytest.FixtureRequest, start: Start, tmp_path: Path) -> Serve
         ) as service:
             try:
                 if on_term:
-                    until(lambda: (here / "working").exists() and "run.started" in log.read_text()[before:], 120)
+                    wait_until(lambda: (here / "working").exists() and "run.started" in log.read_text()[before:])
                     service.terminate()
                 if kill_at:
-                    until(lambda: kill_at in log.read_text()[before:], 120)
+                    wait_until(lambda: kill_at in log.read_text()[before:])
                     service.send_signal(signal.SIGKILL)
                 service.wait(120)
             finally:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import signal
 import subprocess
-import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -13,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.conftest import Start
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -72,9 +72,7 @@ def hung(start: Start, tmp_path: Path) -> Iterator[Hung]:
         (here / "flow.py").write_text(SCRIPT)
         environ = {"FUNCTION": function, "STREAMWEAVE_LOG": "info:log"}
         begun.append(process := start("run", "flow.py:graph", *options, environ=environ))
-        while not (here / "hanging").exists():
-            assert process.poll() is None, process.communicate()
-            time.sleep(0.05)
+        wait_until((here / "hanging").exists, during=process)
         return process
 
     yield begin

@@ -24,6 +24,7 @@ import streamweave_lab as sw
 from streamweave_lab.cli.service.signals import handle_signals
 from streamweave_lab.clock import SYSTEM_CLOCK
 from tests.cli.conftest import Start
+from tests.waiting import until, wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -197,8 +198,7 @@ async def signalled(first: signal.Signals, second: signal.Signals, seconds: floa
     with handle_signals(run, 60.0, said.append):
         signal.raise_signal(first)
         if seconds is not None:
-            while not said:  # noqa: ASYNC110
-                await asyncio.sleep(0.001)
+            await until(lambda: said, every=0.001)
             await asyncio.sleep(seconds)
         signal.raise_signal(second)
         await asyncio.sleep(0.05)
@@ -290,11 +290,7 @@ def test_a_restart_keeps_windows_open_where_sigterm_suspends(
     (here / "come").write_text("3")
     command = ("run", "flow.py:graph", "--checkpoint", "kept", "--on-term", on_term)
     first = start(*command)
-    until = SYSTEM_CLOCK.now() + 120
-    while not (here / "seen3").exists():
-        assert SYSTEM_CLOCK.now() < until
-        assert first.poll() is None, first.communicate()
-        sleep(0.01)
+    wait_until((here / "seen3").exists, during=first)
     first.send_signal(signal.SIGTERM)
     _, said = first.communicate(timeout=120)
     assert first.returncode == 0, said

@@ -9,14 +9,14 @@ from streamweave_lab.cluster import dask
 from streamweave_lab.connectors import JSONLines
 from streamweave_lab.status.ending import how_ended
 from tests.slips.operating import WorkerInThisProcess
+from tests.waiting import until
 
 
 class WorkerThatIsLate(WorkerInThisProcess):
     may_come = False
 
     async def connect(self):
-        while not self.may_come:  # noqa: ASYNC110 - another thread sets it
-            await asyncio.sleep(0.01)
+        await until(lambda: self.may_come)
 
 
 def test_sigterm_suspends_a_run_whose_workers_are_still_starting(tmp_path, monkeypatch):

@@ -26,7 +26,7 @@ from streamweave_lab.errors import (
     StateError,
     UnreachableError,
 )
-from tests.cluster.test_workers import until
+from tests.waiting import until
 
 pytestmark = pytest.mark.systems
 
@@ -105,10 +105,10 @@ def assert_each_once(run):
 def test_a_stop_counts_the_items_between_shards_and_a_resumed_run_has_them(begin):
     async def main():
         run = begin(endless("stopped"), checkpoint_every=600)
-        await until(run, lambda status: status.node("numbers").sent)
+        await until(run.status, lambda status: status.node("numbers").sent)
         while True:  # until some items have arrived, and others are on their way
             await run.checkpoint()
-            await until(run, arrived)
+            await until(run.status, arrived)
             await run.pause()
             if run.status().node("numbers").sent > arrived(run.status()):
                 break
@@ -132,7 +132,7 @@ def test_a_drain_that_runs_out_of_time_names_the_node_and_accounts_for_every_ite
 
     async def main():
         run = begin(endless("late", sw.MapAsync("never", never, concurrency=2)))
-        await until(run, lambda status: status.node("never").items_in["in"])
+        await until(run.status, lambda status: status.node("never").items_in["in"])
         report = await run.drain(0.5)
         assert not report.complete
         assert "never" in report.held_by
@@ -161,7 +161,7 @@ def test_starting_a_graph_again_replaces_its_run(begin):
     async def main():
         first = begin(endless("again"))
         await first.started()  # items can arrive while a shard still starts, and such a run is stopped instead
-        await until(first, arrived)
+        await until(first.status, arrived)
         second = begin(endless("again"), resume=True)
         assert (await second.drain(120)).complete
         assert first.status().events[0].cause == "suspended"
@@ -210,7 +210,7 @@ def test_a_new_worker_gets_shards_and_the_configuration_and_a_drain_survives_its
             workers = [shard.worker for shard in status.shards if shard.config_version == 3]
             return victim.worker not in workers and [workers.count(each) for each in workers] == [2] * 4
 
-        await until(run, is_balanced)
+        await until(run.status, is_balanced)
         assert (run.status().cluster.workers_lost, run.status().node("tax").slots) == (1, 4 * 7)
         drain = run.ask("drain", 120)
         kill(run.status().shards[0])
@@ -251,9 +251,9 @@ def test_a_worker_that_has_paused_for_memory_is_named_and_gets_shards_only_when_
         (paused,) = set(run.status().cluster.workers) - {working}
         assert [paused in each for each in said(run.status(), "worker.paused")] == [True]
         client.run(set_status, "running", workers=[second])
-        await until(run, lambda status: said(status, "worker.resumed") and places(status) == {working, paused})
+        await until(run.status, lambda status: said(status, "worker.resumed") and places(status) == {working, paused})
         client.run(set_status, "paused", workers=[first])
-        await until(run, lambda status: working in said(status, "worker.paused")[0])
+        await until(run.status, lambda status: working in said(status, "worker.paused")[0])
         assert (await run.drain(120)).complete  # its shard has continued
         assert not said(run.status(), "shard.missing")
         assert_each_once(run)

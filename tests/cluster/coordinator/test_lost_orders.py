@@ -9,8 +9,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.cluster import dask
 from streamweave_lab.cluster.coordinator import handover, repairs
-from tests.cluster.test_workers import until
 from tests.slips.operating import WorkerInThisProcess
+from tests.waiting import until
 
 
 @pytest.fixture
@@ -54,9 +54,9 @@ def test_a_pause_and_a_tuning_that_the_store_has_lost_are_written_again(store):
         fail_over, log = replica_of(store), run._cluster.log
         await run.tune("n", every=50)
         await run.pause()
-        await until(run, lambda _: log.record().wanted == "pause")
+        await until(lambda: log.record().wanted == "pause")
         fail_over()
-        await until(run, lambda _: log.record().wanted == "pause")
+        await until(lambda: log.record().wanted == "pause")
         assert log.record().config == {"tune": {"n": {"every": 50}}}
         assert handover.read(log).intent.is_paused
         await run.stop()
@@ -72,7 +72,7 @@ def test_a_run_begins_again_if_the_store_has_lost_its_beginning(store):
         run = start(store, every=60, resume=True)
         await run.checkpoint()
         fail_over()
-        await until(run, lambda status: [each.event for each in status.events].count("run.started") == 2)
+        await until(run.status, lambda status: [each.event for each in status.events].count("run.started") == 2)
         assert any("before this run began" in each for each in await assert_exact_at_the_end(run))
 
     asyncio.run(main())

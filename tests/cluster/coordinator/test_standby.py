@@ -10,7 +10,6 @@ import subprocess
 import sys
 from contextlib import closing, suppress
 from pathlib import Path
-from time import monotonic, sleep
 
 import httpx
 import pytest
@@ -21,6 +20,7 @@ import streamweave_lab as sw
 from streamweave_lab.cli.commands.run import run as run_command
 from streamweave_lab.cluster.local_workers import LocalWorkers
 from tests.postgres import PASSWORD
+from tests.waiting import wait_until
 
 TOKEN = "of-the-tests-of-standbys-1234567890"
 APP = """
@@ -75,14 +75,12 @@ class Process(subprocess.Popen):
         site.processes.append(self)
 
     def until(self, condition):
-        def look():
+        def status():
             with suppress(httpx.HTTPError):
-                status = sw.Status.model_validate_json(self.http.get("/status").raise_for_status().content)
-                return condition(status) and status
-            assert self.poll() is None, self.site.log()
+                return sw.Status.model_validate_json(self.http.get("/status").raise_for_status().content)
             return None
 
-        return self.site.wait(look)
+        return wait_until(status, lambda seen: seen and condition(seen), during=self, story=self.site.log, every=0.1)
 
     def until_state(self, state):
         return self.until(lambda status: {status.state, *(shard.state for shard in status.shards)} == {state})
@@ -138,11 +136,7 @@ class Site:
         return (self.folder / "log").read_text()
 
     def wait(self, condition):
-        give_up = monotonic() + 90
-        while not (found := condition()):
-            assert monotonic() < give_up, self.log()
-            sleep(0.1)  # other processes do the work
-        return found
+        return wait_until(condition, story=self.log, every=0.1)
 
 
 @pytest.fixture

@@ -26,6 +26,7 @@ from streamweave_lab.state.codec import codec
 from tests.cluster.moving.stages import Journey, Stage
 from tests.promises.write_blocks import in_this_process
 from tests.stored_blocks import blocks_through_bytes
+from tests.waiting import until
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*(late|time order|refused)")
 MINUTE = sw.Tumbling("1min")
@@ -285,8 +286,7 @@ def test_workers_that_are_killed_lose_and_double_no_columns(tmp_path, postgres):
     async def main():
         run = graph.start(workers=2, shards=4, store=store)
         for kill in (1, 2):
-            while run.status().node("sums").items_in["in"] < kill * len(n) // 4:  # noqa: ASYNC110 - it has no event
-                await asyncio.sleep(0.02)
+            await until(lambda kill=kill: run.status().node("sums").items_in["in"] >= kill * len(n) // 4)
             os.kill(int(run.status().shards[kill].worker.rpartition(":")[2]), signal.SIGKILL)
         await run.done()
         assert max(shard.epoch for shard in run.status().shards) > 1

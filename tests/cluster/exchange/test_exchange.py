@@ -22,6 +22,7 @@ from streamweave_lab.engine.readings.readiness import stuck_edges
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch, BehindTime, Watermark
+from tests.waiting import until
 
 
 def spread(name: str = "spread") -> sw.Reduce[Any, Any]:
@@ -69,11 +70,8 @@ def test_sources_wait_while_the_store_is_down_and_go_on_afterwards(source: sw.So
         assert stuck_edges(first.core) == []
         assert first.status().node("n").state == "blocked"
         log.is_down = False
-        for _ in range(300):  # at most 3 s; a virtual second at full speed takes several real ones
-            await asyncio.sleep(0.01)
-            if counted(shards) > 2000:
-                break
-        assert counted(shards) > 2000
+        # A virtual second at full speed takes several real ones.
+        await until(lambda: counted(shards) > 2000, seconds=3, every=0.01)
 
     log, keyed = Unreachable(), spread()
     watch(sw.Graph("down", (source >> keyed).capacity(1000), keyed >> sw.Count("count")), look, log)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from math import inf
-from time import monotonic, sleep, strftime
+from time import monotonic, strftime
 from typing import Any
 
 import httpx
@@ -21,6 +21,7 @@ from tests.cluster.hosts.database import Database
 from tests.cluster.hosts.network import Host, make_hub
 from tests.cluster.hosts.sales import Sales
 from tests.cluster.stage import PATIENCE, TOKEN, Processes
+from tests.waiting import wait_until
 
 LIMIT = 30.0
 _NAMES = ("db-a", "db-b", "pgbouncer", "scheduler", "worker-a", "worker-b", "coordinator-a", "coordinator-b")
@@ -94,10 +95,11 @@ class Cluster:
         self.note("drain")
         ending = {"the command": self._processes.start("streamweave-lab", "drain", "--url", url_of(self.leader))}
         ending |= {host.name: host.process for host in self.coordinators}
-        give_up = monotonic() + 2 * LIMIT
-        while monotonic() < give_up and any(process.poll() is None for process in ending.values()):
-            sleep(0.1)
-        codes = {name: process.poll() for name, process in ending.items()}
+        codes = wait_until(
+            lambda: {name: process.poll() for name, process in ending.items()},
+            lambda codes: None not in codes.values(),
+            seconds=2 * LIMIT,
+        )
         assert set(codes.values()) == {0}, f"the exit codes after the drain are {codes}"
         rows = self.database.rows(since=0)
         lost = sorted(self.sales.missing(rows))
@@ -113,16 +115,14 @@ class Cluster:
     # --- Waiting ---
 
     def wait(self, what: str, condition: Callable[[], Any], seconds: float = LIMIT) -> None:
-        give_up = monotonic() + seconds
-        while True:
+        def look() -> Any:
             self._check_readiness()
             self._check_output()
             self._supervise()
-            if condition():
-                self.note(what)
-                return
-            assert monotonic() < give_up, f"waited in vain for {seconds:.0f} s until {what}"
-            sleep(0.25)
+            return condition()
+
+        wait_until(look, what=what, seconds=seconds, every=0.25)
+        self.note(what)
 
     def until_time(self, moment: float) -> None:
         self.wait("the time is up", lambda: monotonic() >= moment, inf)

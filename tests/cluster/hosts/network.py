@@ -13,11 +13,12 @@ import socket
 import subprocess
 from contextlib import suppress
 from pathlib import Path
-from time import monotonic, sleep
+from time import monotonic
 
 import psutil
 
 from tests.cluster.stage import Processes, is_alive
+from tests.waiting import wait_until
 
 ALONE = ("unshare", "--net")
 HUB = "10.77.0.1"
@@ -64,8 +65,7 @@ class Host:
         self._command: tuple[str, ...] = ()
         self._ended_at: float | None = None
         self._holder = processes.start("unshare", *_NAMESPACES, "sleep", "infinity")
-        while _namespace_of(self._holder.pid) == _namespace_of(os.getpid()):
-            sleep(0.01)
+        wait_until(lambda: _namespace_of(self._holder.pid) != _namespace_of(os.getpid()))
         # It stays open, so that no other namespace gets its number after Ctrl-C has ended the holder.
         self._namespace = os.fstat(os.open(f"/proc/{self._holder.pid}/ns/net", os.O_RDONLY)).st_ino
         self._inside = ("nsenter", "--target", str(self._holder.pid), *_NAMESPACES)
@@ -84,8 +84,7 @@ class Host:
     def start(self, *command: str) -> None:
         self._command, self._ended_at, self.is_killed = command, None, False
         self.process = self._processes.start(*self._inside, *command, log=f"{self.name}.log")
-        while self.process.poll() is None and not self._has(self.process.pid):
-            sleep(0.01)
+        wait_until(lambda: self.process.poll() is not None or self._has(self.process.pid))
 
     def supervise(self) -> int | None:
         """Start the program again a second after it has ended by itself. Return its exit code then."""
@@ -114,8 +113,7 @@ class Host:
         self.is_killed = True
         self._signal_all(signal.SIGSTOP)  # so that none sees the death of another, and says goodbye
         killed = self._signal_all(signal.SIGKILL)
-        while self.process.poll() is None or any(map(is_alive, killed)):
-            sleep(0.01)
+        wait_until(lambda: self.process.poll() is not None and not any(map(is_alive, killed)))
 
     def cut_from(self, *others: Host) -> None:
         """Let packets vanish in both directions. No connection is closed, so neither side is told."""

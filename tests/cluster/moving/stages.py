@@ -23,6 +23,7 @@ from streamweave_lab.engine.starting.start import open_shard
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.state.store import Info
+from tests.waiting import until
 
 _COMMIT_SECONDS = 0.02
 _PATIENCE = 3000
@@ -76,8 +77,7 @@ class _Shards(VirtualShards):
 
     async def suspend(self, *, settle: bool = True) -> None:
         """Suspend all shards, so that `run` returns. With `settle` they first finish the items between them."""
-        while any(run.lifecycle.state is State.STARTING for run in self._hosts):  # noqa: ASYNC110 - virtual time
-            await asyncio.sleep(self._every)
+        await until(lambda: all(run.lifecycle.state is not State.STARTING for run in self._hosts), every=self._every)
         if settle:
             await self._settle()
         await asyncio.gather(*(run.suspend(_PATIENCE) for run in self._running()), return_exceptions=True)
@@ -88,11 +88,14 @@ class _Shards(VirtualShards):
             for runner in run.core.sources:
                 if not runner.source.gives_marks:  # the sources that do are the ends of edges from other shards
                     SourceGate(runner).shut()  # also takes back a turn that is due, in which no items mean the end
-        while not self._is_over():
+
+        async def has_settled() -> bool:
+            if self._is_over():
+                return True
             await asyncio.gather(*(run.checkpointer.take("demand") for run in self._running() if run.checkpointer))
-            if is_settled(self.saved()):
-                return
-            await asyncio.sleep(self._every)
+            return is_settled(self.saved())
+
+        await until(has_settled, seconds=_PATIENCE, every=self._every)
 
     def _running(self) -> list[sw.LocalRun]:
         return [run for run in self.runs.values() if run.lifecycle.state is State.RUNNING]

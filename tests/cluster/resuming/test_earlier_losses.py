@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 import streamweave_lab as sw
-from tests.cluster.resuming.words import ask, said, wait_until
+from tests.cluster.resuming.words import ask, said
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*run '.*:RuntimeWarning")
 

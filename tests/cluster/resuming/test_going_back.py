@@ -14,7 +14,8 @@ from streamweave_lab.cluster.resuming.copies import delete_copy
 from streamweave_lab.connectors.files.write.lines.lengths import cut_back
 from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
 from streamweave_lab.errors import StateError
-from tests.cluster.resuming.words import ask, said, wait_until
+from tests.cluster.resuming.words import ask, said
+from tests.waiting import wait_until
 
 LONG = pytest.mark.long
 

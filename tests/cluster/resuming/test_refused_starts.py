@@ -10,8 +10,9 @@ import redis
 import streamweave_lab as sw
 from streamweave_lab.connectors import CSVFile, JSONLinesFile, Lines, Redis, SQLiteTable
 from streamweave_lab.errors import StreamweaveError
-from tests.cluster.resuming.words import ask, said, wait_until
+from tests.cluster.resuming.words import ask, said
 from tests.systems.servers.redis import RedisProcess
+from tests.waiting import wait_until
 
 LONG = pytest.mark.long
 

@@ -20,7 +20,8 @@ import streamweave_lab as sw
 from streamweave_lab.connector_base.driver.handover import Handover
 from streamweave_lab.connectors import CSVFile, JSONLinesFile, Lines, ParquetFile, PostgresTable, SQLiteTable
 from streamweave_lab.errors import RunFailedError
-from tests.cluster.resuming.words import as_row, ask, one_more, said, wait_until
+from tests.cluster.resuming.words import as_row, ask, one_more, said
+from tests.waiting import wait_until
 
 LONG = pytest.mark.long
 

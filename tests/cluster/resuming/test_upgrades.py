@@ -19,8 +19,9 @@ from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.cluster.shard.writer import StaleShardError
 from streamweave_lab.connectors import JSONLinesFile
 from streamweave_lab.errors import RunFailedError, StateError
-from tests.cluster.resuming.words import Site, ask, said, wait_until
+from tests.cluster.resuming.words import Site, ask, said
 from tests.connectors.on_worker import OnWorker
+from tests.waiting import wait_until
 
 
 def everything():

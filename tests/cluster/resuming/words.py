@@ -8,20 +8,13 @@ import sqlite3
 from collections import Counter
 from contextlib import closing
 from pathlib import Path
-from time import monotonic, sleep
 
 import streamweave_lab as sw
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.connectors import JSONLinesFile, Lines
+from tests.waiting import wait_until
 
 PATIENCE = 120.0
-
-
-def wait_until(condition):
-    give_up = monotonic() + PATIENCE
-    while not condition():
-        assert monotonic() < give_up, "waited in vain"
-        sleep(0.02)
 
 
 def ask(run, verb, *arguments):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -25,6 +25,7 @@ from streamweave_lab.cluster.worker import HostedJob
 from streamweave_lab.connectors import ParquetFile
 from streamweave_lab.state.outages import ON_ANSWER
 from streamweave_lab.state.stores.database import TransactionalStore
+from tests.waiting import until
 
 INBOX: deque[int] = deque()
 CURSOR = [0]
@@ -80,12 +81,6 @@ def sqlite(tmp_path: Path) -> sw.SqliteStore:
     return sw.SqliteStore(tmp_path / "state.db")
 
 
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(60):
-        while not condition():  # noqa: ASYNC110 - shards have no event for this
-            await asyncio.sleep(0.01)
-
-
 class Worker:
     def __init__(self, job: Job) -> None:
         self.host, self.log = HostedJob(pack_job(job)), ShardLog(job.store, job.plan.graph.name)
@@ -113,15 +108,17 @@ class Worker:
 
     async def rested(self) -> list[int | None]:
         """Wait until nothing is on its way and all shards rest. Return their checkpoints."""
-        async with asyncio.timeout(60):
-            while True:
-                await until(lambda: all(each.answer().is_idle for each in self.host.shards.values()))
-                before = self.commits()
-                await self.confirmed()
-                runs = [each.run for each in self.host.shards.values()]
-                sends = [state.node for run in runs for state in run.core.runners if state.node.hears_marks]
-                if before == self.commits() and not INBOX and not any(send._flow._unread() for send in sends):
-                    return before
+
+        async def look() -> list[int | None] | None:
+            await until(lambda: all(each.answer().is_idle for each in self.host.shards.values()))
+            before = self.commits()
+            await self.confirmed()
+            runs = [each.run for each in self.host.shards.values()]
+            sends = [state.node for run in runs for state in run.core.runners if state.node.hears_marks]
+            rests = before == self.commits() and not INBOX and not any(send._flow._unread() for send in sends)
+            return before if rests else None
+
+        return await until(look, lambda commits: commits is not None, what="all shards rest", every=0)
 
 
 @asynccontextmanager

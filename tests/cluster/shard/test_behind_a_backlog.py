@@ -9,7 +9,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.cluster.exchange import block_reader
 from streamweave_lab.errors import StateError
-from tests.cluster.shard.test_at_rest import INBOX, counting, quickly, until, working  # noqa: F401 - a fixture
+from tests.cluster.shard.test_at_rest import INBOX, counting, quickly, working  # noqa: F401 - a fixture
+from tests.waiting import until
 
 
 def test_a_few_items_still_arrive_and_are_confirmed_while_the_store_has_a_backlog(tmp_path, monkeypatch):

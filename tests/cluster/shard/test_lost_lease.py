@@ -1,7 +1,6 @@
 """A run keeps its store when PostgreSQL drops its connections, also if it writes nothing through its lease."""
 
 import asyncio
-import time
 
 import psycopg
 import pytest
@@ -11,8 +10,8 @@ from streamweave_lab.cluster import dask
 from streamweave_lab.errors import RunFailedError, StoreHeldError
 from streamweave_lab.state.lease import LeaseOwner
 from streamweave_lab.state.stores.postgres import lease as postgres_lease
-from tests.cluster.test_workers import until
 from tests.slips.operating import WorkerInThisProcess
+from tests.waiting import until, wait_until
 
 HOLDERS = "FROM pg_locks WHERE locktype = 'advisory' AND classid = 'streamweave_leases'::regclass AND granted"
 GRAPH = sw.Graph("ticks", sw.Replay("n", range(1000), every=1) >> sw.Count("seen"))
@@ -28,10 +27,8 @@ def quick_and_without_dask(monkeypatch):
 def drop_the_lock_and_wait_for_it(url):
     with psycopg.connect(url, autocommit=True) as db:
         ((before, _),) = db.execute(f"SELECT pid, pg_terminate_backend(pid) {HOLDERS}").fetchall()
-        give_up = time.monotonic() + 60
-        while not db.execute(f"SELECT 1 {HOLDERS} AND pid <> %s", (before,)).fetchall():
-            assert time.monotonic() < give_up, "the lock was not taken again"
-            time.sleep(0.01)
+        others = f"SELECT 1 {HOLDERS} AND pid <> %s"
+        wait_until(lambda: db.execute(others, (before,)).fetchall(), what="the lock is taken again")
 
 
 @pytest.mark.parametrize(
@@ -40,7 +37,7 @@ def drop_the_lock_and_wait_for_it(url):
 def test_a_second_run_is_still_refused_after_the_connection_was_dropped(postgres, where):
     async def main():
         run = GRAPH.start(store=store, **where)
-        await until(run, lambda status: status.state == "running")
+        await until(run.status, lambda status: status.state == "running")
         await asyncio.to_thread(drop_the_lock_and_wait_for_it, postgres)
         with pytest.raises(StoreHeldError):
             store.hold("ticks")
@@ -74,7 +71,7 @@ def test_a_coordinator_ends_and_names_the_process_that_has_its_store_now(postgre
 def test_a_coordinator_with_an_overdue_lease_is_not_ready_even_before_its_next_round(postgres, monkeypatch):
     async def main():
         run = GRAPH.start(store=store, workers=1, shards=1)
-        await until(run, lambda status: status.ready)
+        await until(run.status, lambda status: status.ready)
         monkeypatch.setattr(run._cluster, "publish", lambda: None)
         monkeypatch.setattr(postgres_lease, "_OVERDUE_SECONDS", 0.0)
         assert not run.status().ready

@@ -25,9 +25,10 @@ from streamweave_lab.cluster.shard import hosted_shard
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.connectors import JSONLines, PostgresTable
 from streamweave_lab.state.file_errors import InUseError
-from tests.cluster.shard.test_at_rest import INBOX, Worker, counting, quickly, until, working  # noqa: F401 - a fixture
+from tests.cluster.shard.test_at_rest import INBOX, Worker, counting, quickly, working  # noqa: F401 - a fixture
 from tests.cluster.shard.test_without_coordinator import append
 from tests.postgres import Pooler, Server
+from tests.waiting import until
 
 
 class Replicated:

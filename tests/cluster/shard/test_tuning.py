@@ -17,8 +17,9 @@ from streamweave_lab.cluster.coordinator import config_target, repairs
 from streamweave_lab.cluster.messages import Job, Orders
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.hosted_shard import HostedShard
-from tests.cluster.shard.test_at_rest import Worker, until
+from tests.cluster.shard.test_at_rest import Worker
 from tests.slips.operating import WorkerInThisProcess
+from tests.waiting import until
 
 SHARDS = 2
 INBOX: deque[int] = deque()

@@ -17,7 +17,8 @@ from streamweave_lab.cluster.shard.pacing import pacer
 from streamweave_lab.connector_base.splits import splits
 from streamweave_lab.connector_base.splits.in_splits import part_of
 from streamweave_lab.connectors import JSONLines
-from tests.cluster.shard.test_at_rest import INBOX, Worker, counting, quickly, until, working  # noqa: F401 - a fixture
+from tests.cluster.shard.test_at_rest import INBOX, Worker, counting, quickly, working  # noqa: F401 - a fixture
+from tests.waiting import until
 
 
 def append(path: Path, rows: Iterable[object]) -> None:

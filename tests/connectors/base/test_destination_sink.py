@@ -17,6 +17,7 @@ from streamweave_lab.errors import RunFailedError
 from streamweave_lab.state import outages
 from streamweave_lab.testing.loop import run_virtual
 from tests.ledger import Ledger, To, numbered, numbers_in
+from tests.waiting import until
 
 
 @pytest.fixture
@@ -28,12 +29,6 @@ def path(tmp_path):
 def store(tmp_path):
     with closing(sw.SqliteStore(tmp_path / "state.db")) as store:
         yield store
-
-
-async def until(condition):
-    async with asyncio.timeout(60):
-        while not condition():  # noqa: ASYNC110 - nothing announces it
-            await asyncio.sleep(0.005)
 
 
 def events(run):

@@ -14,8 +14,8 @@ from streamweave_lab.testing import check_source
 from streamweave_lab.testing.loop import run_virtual
 from tests.connectors.conftest import Polled
 from tests.connectors.files.read.test_folders_by_time import closed_until, started
-from tests.connectors.files.test_on_real_workers import until
 from tests.examples import examples
+from tests.waiting import until
 
 
 class Broker:
@@ -198,7 +198,7 @@ def test_the_reader_has_one_thread_and_acknowledges_the_last_checkpoint_before_i
 
     async def read(total, **options):
         run = windowed(Topic(broker, Acknowledging)).start(store=sw.FolderStore(tmp_path), **options)
-        await until(run, lambda: len(run["rows"].items) == total)
+        await until(lambda: len(run["rows"].items) == total, during=run)
         await run.suspend()
         return sorted(run["rows"].items)
 

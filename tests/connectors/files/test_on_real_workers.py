@@ -15,6 +15,7 @@ import streamweave_lab as sw
 from streamweave_lab.connectors import JSONLines, JSONLinesFile, PostgresTable, SQLiteTable
 from streamweave_lab.errors import RunFailedError
 from tests.messages import wording
+from tests.waiting import until
 
 pytestmark = pytest.mark.systems
 
@@ -40,24 +41,17 @@ def lines(folder, name):
     return [line for file in folder.glob(f"{name}*.jsonl") for line in file.read_text().splitlines()]
 
 
-async def until(run, condition):
-    async with asyncio.timeout(120):
-        while not condition():
-            assert not run.settled, run.status().reasons
-            await asyncio.sleep(0.05)
-
-
 async def cause(run, fault, server):
     if fault == "postgres":
         server.stop(signal.SIGQUIT)
         server.start()
         return
-    await until(run, lambda: run.status().shards and run.status().shards[0].state == "running")
+    await until(lambda: run.status().shards and run.status().shards[0].state == "running", during=run)
     victim = run.status().shards[0]
     process = int(victim.worker.rpartition(":")[2])
     os.kill(process, signal.SIGKILL if fault == "kill" else signal.SIGSTOP)
     try:
-        await until(run, lambda: run.status().shards[0].epoch > victim.epoch)
+        await until(lambda: run.status().shards[0].epoch > victim.epoch, during=run)
     finally:
         with suppress(ProcessLookupError):
             os.kill(process, signal.SIGCONT)
@@ -91,7 +85,7 @@ def test_each_line_arrives_once_in_tables_and_files(tmp_path, postgres, postgres
         try:
             for fault in faults:
                 more = len(lines(tmp_path, "rows")) + 60
-                await until(run, lambda more=more: len(lines(tmp_path, "rows")) > more)
+                await until(lambda more=more: len(lines(tmp_path, "rows")) > more, during=run)
                 await cause(run, fault, postgres_server)
         finally:
             source.hurry.touch()

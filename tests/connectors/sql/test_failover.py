@@ -17,9 +17,10 @@ from streamweave_lab.connectors.sql.postgres import recent_writes
 from streamweave_lab.engine.core.snapshots import changed_keys
 from streamweave_lab.errors import WentBackError
 from tests.cluster.resuming.test_rows_taken_back import Outputs
-from tests.cluster.resuming.words import Site, ask, said, wait_until
+from tests.cluster.resuming.words import Site, ask, said
 from tests.postgres import Server
 from tests.slips.operating import WorkerInThisProcess
+from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.systems, pytest.mark.filterwarnings("ignore:run 'site':RuntimeWarning")]
 LONG = pytest.mark.long

@@ -21,7 +21,7 @@ from streamweave_lab.errors import StateError
 from tests.connectors.driven import DrivenSink
 from tests.examples import examples
 from tests.messages import mentions, wording
-from tests.slips.test_starts import until
+from tests.waiting import until
 
 NUMBERS = count()
 
@@ -318,7 +318,7 @@ def test_rows_that_have_waited_for_a_lock_are_written_in_several_turns_of_the_lo
             await until(lambda: run["table"].holds >= 499)
             other.execute("COMMIT")
             left = set()
-            while waiting := run["table"].holds:
+            while waiting := run["table"].holds:  # not a wait: it takes samples
                 left.add(waiting)
                 await asyncio.sleep(0)
             await run.drain()

@@ -17,6 +17,7 @@ from streamweave_lab.errors import StateError, StreamweaveError
 from tests.connectors.on_worker import OnWorker, numbered
 from tests.connectors.tables import Table, checkpoint, table_for, warnings_of
 from tests.messages import wording
+from tests.waiting import until
 
 
 @pytest.fixture(params=["sqlite", "postgres", pytest.param("pgbouncer", marks=pytest.mark.long)])
@@ -159,10 +160,14 @@ def test_a_run_waits_for_a_locked_table_without_holding_the_event_loop(
             await run.checkpoint()
             other.execute(lock)
         putting, longest = asyncio.ensure_future(queue.put({"n": 1})), 0
-        while not any(event.event == "sink.waiting" for event in run.status().events):
+
+        async def measure(seconds: float) -> None:
+            nonlocal longest
             before = len(ticks)
-            await asyncio.sleep(0.01)
+            await asyncio.sleep(seconds)
             longest = max(longest, len(ticks) - before)
+
+        await until(lambda: "sink.waiting" in [each.event for each in run.status().events], every=0.01, pause=measure)
         other.rollback()
         await putting
         await run.drain()

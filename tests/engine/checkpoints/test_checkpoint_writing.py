@@ -2,7 +2,7 @@
 
 import asyncio
 import threading
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +16,7 @@ from streamweave_lab.state.store import Checkpoint, Info
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.ticking import ticks
 from tests.messages import mentions, wording
+from tests.waiting import until
 
 
 def counted(name: str = "n") -> Graph:
@@ -100,11 +101,6 @@ def test_a_run_that_is_drained_while_its_beginning_is_written_ends_with_the_newe
     assert [info.reason for info in store.list("g")] == ["drain", "start"]
 
 
-async def _until(come: Callable[[], bool]) -> None:
-    while not come():  # noqa: ASYNC110 - there is no event for it
-        await asyncio.sleep(0.001)
-
-
 class Slow(SqliteStore):
     """Takes its time, as a folder far away does, with checkpoints of one reason."""
 
@@ -153,7 +149,7 @@ async def _drained_behind_a_write(
     demanded = asyncio.ensure_future(run.checkpoint())
     assert await asyncio.to_thread(store.begun.wait, 60)
     draining = asyncio.ensure_future(run.drain())
-    await _until(lambda: all(node.state == "ended" for node in run.status().nodes))
+    await until(lambda: all(node.state == "ended" for node in run.status().nodes))
     return run, demanded, draining
 
 
@@ -182,10 +178,10 @@ def test_a_drain_out_of_time_still_keeps_its_last_checkpoint_when_the_one_before
         assert mentions(run.events[0].message, "the last checkpoint is still being written")
         store.go_on.set()
         assert (await demanded).committed
-        await _until(lambda: len(store.list("g")) == 3)
+        await until(lambda: len(store.list("g")) == 3)
         assert [info.reason for info in store.list("g")] == ["drain", "demand", "start"]
         async with asyncio.timeout(30):
-            await _until(lambda: not list(tmp_path.glob("*.held")))  # and then its place is free
+            await until(lambda: not list(tmp_path.glob("*.held")))  # and then its place is free
 
     asyncio.run(asyncio.wait_for(main(), 60))
 
@@ -305,11 +301,11 @@ def test_what_a_sink_has_to_wait_for_is_waited_for_in_another_thread_before_the_
 
     async def main() -> None:
         run = distant().start(store=store)
-        await _until(lambda: run["distant"].seen > 0)
+        await until(lambda: run["distant"].seen > 0)
         taking = asyncio.ensure_future(run.checkpoint())
         assert await asyncio.to_thread(run["distant"].begun.wait, 60)
         seen = run["distant"].seen
-        await _until(lambda: run["distant"].seen > seen + 10)  # the loop goes on, and so do the items
+        await until(lambda: run["distant"].seen > seen + 10)  # the loop goes on, and so do the items
         assert [info.reason for info in store.list("g")] == ["start"]
         run["distant"].go_on.set()
         assert (await taking).committed

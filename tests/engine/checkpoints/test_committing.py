@@ -9,6 +9,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.testing.loop import run_virtual
+from tests.waiting import until
 
 
 class Broker(sw.Source[int], sw.Committing):
@@ -108,9 +109,7 @@ def test_a_run_in_real_time_takes_a_checkpoint_every_thirty_seconds_unless_told_
 def test_the_default_is_really_followed_and_virtual_time_has_none(store, monkeypatch):
     async def main():
         run = sw.Graph("g", sw.Queue("q") >> sw.Count("n")).start(store=store)
-        async with asyncio.timeout(60):
-            while run.status().checkpoint.committed < 3:  # noqa: ASYNC110 - nothing announces it
-                await asyncio.sleep(0.01)
+        await until(lambda: run.status().checkpoint.committed >= 3, every=0.01)
         await run.stop()
 
     monkeypatch.setattr("streamweave_lab.engine.resuming.resume.CHECKPOINT_SECONDS", 0.01)

@@ -402,7 +402,7 @@ def test_calls_behind_the_barrier_of_a_checkpoint_are_not_in_it(seed: int, order
         slow = calls(lambda: dice.expovariate(5), slots=6, ordered=ordered)
         graph = sw.Graph("g", sw.Replay("n", range(400), time=float) >> slow >> sw.Collect("all"))
         graph.continues_counts = True  # as in a shard
-        while True:
+        while True:  # not a wait: it restarts the run at random moments
             run = graph.start(store=store, resume=store.latest("g") is not None, checkpoint_every=0.3)
             await asyncio.sleep(dice.uniform(1, 3))
             if run.settled:

@@ -88,7 +88,7 @@ def test_the_loop_gets_turns_while_a_node_sends_all_it_has() -> None:
     async def main() -> None:
         run = graph().start()
         seen = [loop_now()]
-        while not run.lifecycle.over:
+        while not run.lifecycle.over:  # not a wait: it takes samples
             await asyncio.sleep(0)
             seen.append(loop_now())
         assert seen[-1] - seen[0] > 1900 * PIECE

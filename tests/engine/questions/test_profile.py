@@ -22,6 +22,7 @@ from streamweave_lab.engine.questions.settings import code_without_passwords
 from streamweave_lab.graph.items.dict_rows import _loop_for
 from streamweave_lab.operators.windows.folds.several import compiled
 from streamweave_lab.testing.loop import run_virtual
+from tests.waiting import until
 
 pytestmark = pytest.mark.timeout(method="thread")  # the profiler takes SIGALRM only if nobody else has it
 
@@ -249,8 +250,7 @@ def test_profiles_at_once_see_only_their_own_nodes_and_a_cancelled_one_leaves_no
             cancelled = asyncio.create_task(run.profile("a", 60))
             profiles = await asyncio.gather(*(run.profile(node, SECONDS) for node in "aab"))
             cancelled.cancel()
-            while run.execution.core.observers:  # noqa: ASYNC110 - it has no event
-                await asyncio.sleep(0.01)
+            await until(lambda: not run.execution.core.observers, every=0.01)
             return [{line.function for line in profile.lines} - {""} for profile in profiles]
 
     first, second, other = asyncio.run(main())

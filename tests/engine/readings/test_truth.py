@@ -19,6 +19,7 @@ from streamweave_lab.graph.source import Poll
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import mentions, wording
+from tests.waiting import until, wait_until
 
 
 class Ticking(Replay[int]):
@@ -305,9 +306,11 @@ def test_a_node_that_blocks_the_loop_is_named_while_it_does_and_afterwards() -> 
         return item
 
     def watch(run: LocalRun) -> None:
-        while not seen or seen[-1].loop.blocked_by != "node sleepy" or seen[-1].ready:
+        def look() -> Any:
             seen.append(run.status())
-            time.sleep(0.05)
+            return seen[-1]
+
+        wait_until(look, lambda status: status.loop.blocked_by == "node sleepy" and not status.ready, every=0.05)
         found.set()
 
     async def main() -> None:
@@ -318,8 +321,7 @@ def test_a_node_that_blocks_the_loop_is_named_while_it_does_and_afterwards() -> 
         run.observe(told.append)
 
         threading.Thread(target=watch, args=(run,)).start()  # before the first turn, which then keeps the loop
-        while not (stalls := [event for event in told if event.event == "loop.stalled"]):  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
+        stalls = await until(lambda: [event for event in told if event.event == "loop.stalled"], every=0.01)
         assert len(stalls) == 1
         assert re.match(r"node sleepy blocked the event loop for \d+\.\d s", stalls[0].message)
         loop = run.status().loop
@@ -349,8 +351,7 @@ def test_a_node_that_lets_no_other_thread_run_is_named_too(row: bool, named: str
         run = Graph("greedy", path >> Count("n2"), Ticking() >> Count("ticked")).start()
         told: list[EventStatus] = []
         run.observe(told.append)
-        while not (stalls := [event for event in told if event.event == "loop.stalled"]):  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
+        stalls = await until(lambda: [event for event in told if event.event == "loop.stalled"], every=0.01)
         await run.stop()
         return stalls[0].message
 
@@ -381,8 +382,7 @@ def test_a_node_that_works_just_after_the_loop_was_blocked_is_not_blamed_for_it(
         await asyncio.sleep(0.1)
         begun.set()
         time.sleep(2.5)  # noqa: ASYNC251
-        while not (stalls := [e.message for e in run.status().events if e.event == "loop.stalled"]):  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
+        stalls = await until(lambda: [e.message for e in run.status().events if e.event == "loop.stalled"], every=0.01)
         assert mentions(stalls[0], "other code on it blocked the event loop for")
         await run.stop()
 

@@ -12,6 +12,7 @@ from streamweave_lab.cli.main import main as command
 from streamweave_lab.engine.reconfigure.saved_changes import SavedChanges
 from streamweave_lab.engine.verbs.requests import ReloadBody
 from streamweave_lab.testing.loop import run_virtual
+from tests.waiting import until
 
 TOKEN = "a-token-that-is-long-enough-for-a-server"
 
@@ -88,8 +89,7 @@ def test_an_attached_run_and_the_command_can_be_strict(options: Any) -> None:
 
         async def until_the_yield_is_known() -> None:
             enough = (run.status().node("large").passed or 0) + 100
-            while (run.status().node("large").passed or 0) < enough:  # noqa: ASYNC110 - a Status has no event
-                await asyncio.sleep(0.05)
+            await until(lambda: (run.status().node("large").passed or 0) >= enough, every=0.05)
 
         await until_the_yield_is_known()
         remote = await asyncio.to_thread(sw.attach, url, token=TOKEN)

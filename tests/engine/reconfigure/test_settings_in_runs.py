@@ -13,6 +13,7 @@ from streamweave_lab.graph.fields import built_class
 from streamweave_lab.testing import Drive
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import mentions, wording
+from tests.waiting import until
 
 X, RATE = sw.col("x"), sw.setting("rate", 1, ge=0, le=10)
 RATES = (1, 2.5, 4)
@@ -49,10 +50,12 @@ def judged_graph(items):
 
 
 async def change_twice(runs, rows):
+    def kept():
+        return sum(len(run["kept"].items) for run in runs() if "kept" in run.graph.nodes)
+
     for rate in RATES[1:]:
         enough = rows * RATES.index(rate) // 8
-        while sum(len(run["kept"].items) for run in runs() if "kept" in run.graph.nodes) < enough:  # noqa: ASYNC110 - it has no event
-            await asyncio.sleep(0.1)
+        await until(lambda enough=enough: kept() >= enough, every=0.1)
         for report in await asyncio.gather(*(run.configure(rate=rate) for run in runs())):
             assert (report.applied, report.notes) == (True, ())
 

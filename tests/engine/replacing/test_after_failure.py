@@ -16,6 +16,7 @@ from streamweave_lab.engine.replacing import after_failure
 from streamweave_lab.errors import QueueClosedError, RunFailedError, StateError
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.replacing.test_hand_over import said
+from tests.waiting import until
 
 TOTALS = list(accumulate(range(100)))
 
@@ -104,8 +105,7 @@ def test_a_rehearsal_tries_the_item_that_failed(tmp_path, place):
 def test_a_stop_while_the_state_is_being_saved_waits_for_that(tmp_path):
     async def main():
         run = totals(sw.Map("m", fails_at_40)).start(store=tmp_path / "state.db")
-        while not run.core.halted:  # noqa: ASYNC110 - no event comes before the end
-            await asyncio.sleep(0)
+        await until(lambda: run.core.halted, every=0)
         assert (await run.stop()).dropped == {}
         assert (run.status().state, kept(run)[0]) == ("failed", "item")
 
@@ -251,6 +251,7 @@ def test_a_checkpoint_that_is_under_way_does_not_skip_the_failed_item(tmp_path):
     async def main():
         run = totals(sw.MapAsync("m", slow, concurrency=4)).start(store=tmp_path / "state.db")
         with suppress(sw.errors.IllegalMoveError):
+            # not a wait: it takes one checkpoint after another
             while (await run.checkpoint()).committed:  # noqa: ASYNC110 - the pause moves the next barrier
                 await asyncio.sleep(0.3)
         assert kept(run)[0] == "item"

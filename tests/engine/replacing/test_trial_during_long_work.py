@@ -67,7 +67,7 @@ def test_a_trial_between_any_two_results_accepts_the_same_graph_and_changes_no_r
 
     async def results(*, tries):
         run, trials = graph.start(), 0
-        while tries and not run.lifecycle.over:
+        while tries and not run.lifecycle.over:  # not a wait: it makes a trial each second
             trials += bool(run.core.by_name["holder"].long_work)
             check_restorable(graph, resume_from_memory(state_now(run), graph, None, allow_changed=False).kept)
             await asyncio.sleep(1)

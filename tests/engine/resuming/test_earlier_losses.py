@@ -14,6 +14,7 @@ from streamweave_lab.state.store import EncodedState
 from streamweave_lab.status import metrics
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ending
+from tests.waiting import until
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*run '.*:RuntimeWarning")
 
@@ -85,9 +86,7 @@ def test_a_hand_over_carries_losses_to_the_table_and_not_into_the_report_of_a_dr
         await run.started()
         for time in times:
             await run["rows"].put(time)
-        async with asyncio.timeout(30):
-            while run.status().node(name).items_in["in"] < len(times):  # noqa: ASYNC110 - an item has no event
-                await asyncio.sleep(0.001)
+        await until(lambda: run.status().node(name).items_in["in"] >= len(times), every=0.001)
         return run
 
     async def main():

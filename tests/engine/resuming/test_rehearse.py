@@ -32,6 +32,7 @@ from streamweave_lab.launch.resume import rehearse
 from streamweave_lab.state.store import Checkpoint
 from tests.engine.summing import Summing
 from tests.messages import mentions, wording
+from tests.waiting import until
 
 
 class Forgetful(Summing):
@@ -173,8 +174,7 @@ def half_way(graph: Graph, folder: Path) -> Checkpoint:
 
     async def live() -> None:
         run = graph.start(store=store)
-        while run.core.by_name["n"].node.position < 100:  # noqa: ASYNC110 - nothing tells of single items
-            await asyncio.sleep(0.001)
+        await until(lambda: run.core.by_name["n"].node.position >= 100, every=0.001)
         await run.suspend()
 
     asyncio.run(live())

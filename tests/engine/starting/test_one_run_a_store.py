@@ -13,6 +13,7 @@ from streamweave_lab.state.store import Checkpoint, Info, Store
 from streamweave_lab.state.stores import url_lease as remote_lease
 from streamweave_lab.state.stores.folder_files import RemoteFiles
 from tests.messages import mentions, wording
+from tests.waiting import until
 
 
 class Endless(AsyncSource[int]):
@@ -134,10 +135,7 @@ def test_a_run_whose_place_at_a_url_has_gone_is_not_ready_before_its_next_checkp
         assert run.status().ready
         with run.checkpoints._lease._file_lock:  # a renewal that has just read the file would write it again
             RemoteFiles(store.base, {}).delete(".held-g")
-        for _ in range(500):
-            if not run.status().ready:
-                break
-            await asyncio.sleep(0.01)
+        await until(run.status, lambda status: not status.ready)
         assert mentions(run.status().reasons[0], "the lease was lost")
         report = await run.suspend()
         assert mentions(str(report.problem), "the lock file was deleted")

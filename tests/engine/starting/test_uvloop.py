@@ -15,6 +15,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.engine.loop_monitor import BEAT_SECONDS
+from tests.waiting import until
 
 uvloop = pytest.importorskip("uvloop")
 
@@ -99,8 +100,7 @@ def test_a_node_that_blocks_the_loop_is_named_and_the_server_answers() -> None:
         server = run.serve()
         await asyncio.sleep(2 * BEAT_SECONDS)  # the imports of the server may have blocked the loop too
         naps.append(2.0)
-        while naps:  # noqa: ASYNC110
-            await asyncio.sleep(BEAT_SECONDS)
+        await until(lambda: not naps, every=BEAT_SECONDS)
         await asyncio.sleep(2 * BEAT_SECONDS)
         assert any("node nap blocked the event loop" in event.message for event in run.events)
         async with httpx.AsyncClient(base_url=server.url, trust_env=False) as client:

@@ -12,6 +12,7 @@ import streamweave_lab as sw
 from streamweave_lab.engine.tracing import steps
 from streamweave_lab.errors import RunFailedError
 from tests.messages import wording
+from tests.waiting import until
 
 
 class Numbers(sw.Source):
@@ -69,8 +70,7 @@ def test_a_live_run_of_the_graph_is_untouched(caplog):
         run = graph.start()
         for row in rows[:3]:
             await queue.put(row)
-        while queue.waiting:  # noqa: ASYNC110 - a few turns of the loop
-            await asyncio.sleep(0)
+        await until(lambda: not queue.waiting, every=0)
         await queue.put(rows[3])
         before = (sw.runs(), run.status().events, [node.items_out for node in run.status().nodes])
         with caplog.at_level(logging.DEBUG):

@@ -9,7 +9,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.jupyter.frames import topology
-from tests.recording.shop import until
+from tests.waiting import until
 
 PARTS = {"parse": ("sums", "clean"), "total": ("sums",)}
 TOKEN = "a-token-for-the-tests-of-parts"

@@ -17,8 +17,9 @@ import pytest
 from streamweave_lab.errors import NotAllowedError, UnreachableError
 from streamweave_lab.http.client.client import Bearer, address, bearer, trusted
 from streamweave_lab.http.client.remote_run import attach
-from tests.http.helpers import TOKEN, Process, Speed, running, until
+from tests.http.helpers import TOKEN, Process, Speed, running
 from tests.messages import mentions, wording
+from tests.waiting import wait_until
 
 WRONG = "another-token-that-is-wrong"
 
@@ -132,7 +133,7 @@ def test_a_token_file_that_is_given_a_new_token_is_read_again(process: Process, 
     process.kill()
     process.token_file.write_text("a-new-token-for-the-next-process")
     process.start()
-    until(lambda: run.status().stale_seconds is None and run.status().events[0].event != "run.stopped")
+    wait_until(lambda: run.status().stale_seconds is None and run.status().events[0].event != "run.stopped")
     assert run.ask("pause").result(30) is None
 
 
@@ -162,7 +163,7 @@ def test_the_token_is_nowhere_to_be_seen(process: Process, caplog: Any) -> None:
     except NotAllowedError as error:
         seen.append("".join(traceback.TracebackException(*_shown(error), capture_locals=True).format()))
     process.kill()
-    until(lambda: run.status().stale_seconds)
+    wait_until(lambda: run.status().stale_seconds)
     seen += [str(run.status()), *run.status().reasons, str(run.explain()), caplog.text]
     assert len(caplog.records) > 0
     assert not [text for text in seen if TOKEN in text or WRONG in text.replace("WRONG", "")]
@@ -173,7 +174,7 @@ def test_a_run_that_does_not_answer_leaves_the_users_random_numbers_alone() -> N
         with local.serve() as server:
             run = attach(server.url, server.token)
             before = random.getstate()
-        until(lambda: run._poller._failures_in_a_row > 1)  # the pause after the first failure has been drawn
+        wait_until(lambda: run._poller._failures_in_a_row > 1)  # the pause after the first failure has been drawn
         run.detach()
         assert random.getstate() == before
 

@@ -16,9 +16,10 @@ from streamweave_lab.errors import UnreachableError
 from streamweave_lab.http.client import client, polling
 from streamweave_lab.http.client.remote_run import attach
 from streamweave_lab.status.document import EventStatus
-from tests.http.helpers import TOKEN, Process, until
+from tests.http.helpers import TOKEN, Process
 from tests.http.lossy import Lossy
 from tests.messages import mentions, wording
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -44,22 +45,22 @@ def test_a_killed_process_leaves_its_last_status_which_grows_old_until_it_is_bac
     run = process.attach()
     told: list[EventStatus] = []
     run.observe(told.append)
-    until(lambda: run.status().node("board").items_in["in"] > 20)
+    wait_until(lambda: run.status().node("board").items_in["in"] > 20)
     process.kill()
-    last = until(lambda: stale(run.status()) and run.status())
+    last = wait_until(lambda: stale(run.status()) and run.status())
     assert (last.state, last.ready) == ("running", False)
     assert last.node("board").items_in["in"] > 20
     assert last.reasons[0].startswith("no news: ")
     assert re.fullmatch(r"ticking: running when it was last heard of, \d+ s ago", str(last).splitlines()[0])
     assert "ready       no news: " in str(run.explain())
-    until(lambda: (run.status().stale_seconds or 0) > 1.0)
+    wait_until(lambda: (run.status().stale_seconds or 0) > 1.0)
     with pytest.raises(UnreachableError, match=wording("the remote run was not asked to drain")):
         run.ask("drain").result(30)
     process.start()
-    until(lambda: not stale(run.status()))
-    until(lambda: run.status().ready)  # its server answers before its loop does
+    wait_until(lambda: not stale(run.status()))
+    wait_until(lambda: run.status().ready)  # its server answers before its loop does
     assert run.status().started_at != last.started_at
-    until(lambda: "run.started" in [event.event for event in told])
+    wait_until(lambda: "run.started" in [event.event for event in told])
 
 
 def test_a_process_that_hangs_is_noticed_and_does_once_what_it_was_asked_meanwhile(
@@ -69,14 +70,14 @@ def test_a_process_that_hangs_is_noticed_and_does_once_what_it_was_asked_meanwhi
     monkeypatch.setattr(polling, "SILENT_SECONDS", 0.2)
     run = shared.attach()
     shared.send(signal.SIGSTOP)
-    until(lambda: stale(run.status()))
+    wait_until(lambda: stale(run.status()))
     assert mentions(run.status().reasons[0], "does not answer")
     asked = run.ask("pause")
-    until(lambda: (run.status().stale_seconds or 0) > 2.5)  # by now it has been asked more than once
+    wait_until(lambda: (run.status().stale_seconds or 0) > 2.5)  # by now it has been asked more than once
     assert not asked.done()
     shared.send(signal.SIGCONT)
     assert asked.result(60) is None
-    until(lambda: run.status().state == "paused")
+    wait_until(lambda: run.status().state == "paused")
     assert [event.event for event in run.status().events].count("run.paused") == 1
     run.ask("resume").result(30)
 
@@ -88,7 +89,7 @@ def test_a_control_whose_answers_are_lost_is_carried_out_once(lossy: Lossy) -> N
     before = run.status().node("ticks").items_out["out"]
     lossy.posted.clear()
     lossy.lose = 2
-    stepped = until(lambda: run.ask("step", items=1).result(30))
+    stepped = wait_until(lambda: run.ask("step", items=1).result(30))
     after = run.status().node("ticks").items_out["out"]
     assert lossy.posted == [b"POST /step?wait=1 HTTP/1.1"] * 3
     assert after - before == stepped.items <= 1
@@ -103,12 +104,12 @@ def test_a_control_is_not_asked_a_second_time_of_another_process(
     run = process.attach()
     process.send(signal.SIGSTOP)
     asked = run.ask("drain")
-    until(lambda: stale(run.status()))
+    wait_until(lambda: stale(run.status()))
     process.kill()
     process.start()
     with pytest.raises(UnreachableError, match=wording("the remote process was replaced")):
         asked.result(60)
-    until(lambda: not stale(run.status()))
+    wait_until(lambda: not stale(run.status()))
     assert run.status().state == "running", "the new process goes on"
 
 
@@ -117,17 +118,17 @@ def test_another_graph_at_the_same_address_is_not_taken_for_it(process: Process)
     process.kill()
     other = sw.Graph("other", sw.Replay("one", [1]) >> sw.Count("count")).run_to_end()
     with other.serve(port=process.port, token=TOKEN):
-        until(lambda: "another graph runs at" in " ".join(run.status().reasons))
+        wait_until(lambda: "another graph runs at" in " ".join(run.status().reasons))
         assert run.status().graph == "ticking"
     process.start()
-    until(lambda: not stale(run.status()))
+    wait_until(lambda: not stale(run.status()))
 
 
 def test_nothing_is_asked_of_a_run_that_nobody_holds_any_more(shared: Process) -> None:
     run: Any = shared.attach()
     looked = run._poller
     del run
-    until(lambda: looked.closed)
+    wait_until(lambda: looked.closed)
 
 
 def test_whoever_looks_on_is_told_often_and_others_seldom(lossy: Lossy) -> None:
@@ -135,13 +136,13 @@ def test_whoever_looks_on_is_told_often_and_others_seldom(lossy: Lossy) -> None:
 
     def looks_a_second(pause: float) -> float:
         before, began = lossy.looks, time.monotonic()
-        while (lasted := time.monotonic() - began) < 2.0:
+        while (lasted := time.monotonic() - began) < 2.0:  # not a wait: it measures a rate
             time.sleep(pause)
             run.status()
         return (lossy.looks - before) / lasted
 
-    until(lambda: looks_a_second(pause=0.1) > 2.0)  # at most four, and fewer if the machine is slow
-    until(lambda: 0 < looks_a_second(pause=0.6) < 2.0)  # one in 0.8 s, once it is seen that nobody looks on
+    wait_until(lambda: looks_a_second(pause=0.1) > 2.0)  # at most four, and fewer if the machine is slow
+    wait_until(lambda: 0 < looks_a_second(pause=0.6) < 2.0)  # one in 0.8 s, once it is seen that nobody looks on
 
 
 def test_a_notebooks_loop_never_waits_for_a_process_that_hangs(shared: Process) -> None:

@@ -19,8 +19,9 @@ from streamweave_lab.errors import (
 )
 from streamweave_lab.http.client.attached import attached
 from streamweave_lab.http.client.remote_run import attach
-from tests.http.helpers import TOKEN, Process, until
+from tests.http.helpers import TOKEN, Process
 from tests.messages import wording
+from tests.waiting import wait_until
 
 if TYPE_CHECKING:
     from streamweave_lab.http.client.remote_run import RemoteRun
@@ -36,7 +37,7 @@ def test_it_is_a_run_and_its_status_goes_on(run: RemoteRun) -> None:
     assert repr(run) == f"<Run of 'ticking' at {run.url}: 3 nodes, 2 edges>"
     before = run.status()
     assert (before.state, before.ready, before.stale_seconds) == ("running", True, None)
-    until(lambda: run.status().node("board").items_in["in"] > before.node("board").items_in["in"] + 20)
+    wait_until(lambda: run.status().node("board").items_in["in"] > before.node("board").items_in["in"] + 20)
 
 
 def test_a_profile_names_a_line_of_the_other_process(run: RemoteRun) -> None:

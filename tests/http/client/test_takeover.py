@@ -15,9 +15,10 @@ from streamweave_lab.http.client import client, leader, verb_caller
 from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import EventStatus, PartStatus
 from tests.http.conftest import client_of
-from tests.http.helpers import TOKEN, Speed, running, until
+from tests.http.helpers import TOKEN, Speed, running
 from tests.http.lossy import Lossy
 from tests.status.example import on_cluster
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -86,7 +87,7 @@ def test_an_attached_run_follows_the_new_leader(pair, fault):
             first.end_with("failed", event="run.failed", code="store_lost")
         if fault == "terminated":
             first.end_with("stopped", event="run.suspending", by=signal_actor(signal.SIGTERM))
-        until(lambda: run.status().stale_seconds or not run.status().cluster.parts[0].reaches_store)
+        wait_until(lambda: run.status().stale_seconds or not run.status().cluster.parts[0].reaches_store)
         assert run.status().state == "running"
         second.role = "coordinator"
         run.ask("pause").result(60)
@@ -97,10 +98,10 @@ def test_the_address_of_a_restarted_standby_is_kept_until_it_names_one(pair):
     first, second = pair
     run = sw.attach(first.url, TOKEN)
     second.url = None
-    until(lambda: run.status().cluster.parts[1].url is None)
+    wait_until(lambda: run.status().cluster.parts[1].url is None)
     first.server.close()
     second.role = "coordinator"
-    until(lambda: run.status().started_at == second.status().started_at)
+    wait_until(lambda: run.status().started_at == second.status().started_at)
 
 
 def test_a_suspend_by_a_signal_is_the_end_if_the_standby_is_gone(pair):
@@ -108,7 +109,7 @@ def test_a_suspend_by_a_signal_is_the_end_if_the_standby_is_gone(pair):
     run = sw.attach(first.url, TOKEN)
     second.server.close()
     first.end_with("stopped", event="run.suspending", by=signal_actor(signal.SIGTERM))
-    until(lambda: run.settled)
+    wait_until(lambda: run.settled)
 
 
 @pytest.mark.parametrize("has_ended", [False, True])
@@ -118,7 +119,7 @@ def test_a_drain_under_way_reports_the_end_under_the_new_leader(pair, has_ended)
     first.run.ask = lambda verb, *_, **__: asked.append(verb) or Future()
     run = sw.attach(second.url, TOKEN)
     draining = run.ask("drain")
-    until(lambda: asked)
+    wait_until(lambda: asked)
     del first.run.ask
     first.server.close()
     if has_ended:

@@ -19,8 +19,9 @@ from streamweave_lab import LocalRun
 from streamweave_lab.errors import RemoteError
 from streamweave_lab.http.server.access import Limits
 from streamweave_lab.http.server.server import Server
-from tests.http.helpers import NO_TLS, TOKEN, until
+from tests.http.helpers import NO_TLS, TOKEN
 from tests.messages import mentions, wording
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -38,17 +39,14 @@ def told(connection: socket.socket) -> bytes:
     return got
 
 
-def ends(connection: socket.socket, words: bytes) -> bool:
-    """Send `words` again and again, until the other side has cut the connection."""
-    give_up = time.monotonic() + 60
-    while time.monotonic() < give_up:
-        try:
-            connection.sendall(words)
-        except TimeoutError:
-            continue
-        except OSError:
-            return True
-        time.sleep(0.02)
+def is_cut(connection: socket.socket, words: bytes) -> bool:
+    """Send `words`, and return whether the other side has cut the connection."""
+    try:
+        connection.sendall(words)
+    except TimeoutError:
+        return False
+    except OSError:
+        return True
     return False
 
 
@@ -131,7 +129,7 @@ def test_who_sends_a_byte_now_and_then_is_cut_off_too_on_a_connection_that_was_u
     connection = dial()
     connection.sendall(request("GET /live HTTP/1.1", "Host: localhost"))
     assert connection.recv(65536).startswith(b"HTTP/1.1 200")
-    assert ends(connection, b"G")
+    wait_until(lambda: is_cut(connection, b"G"), seconds=60, every=0.02)
 
 
 @pytest.mark.parametrize("limits", [Limits(write_seconds=0.4, rate=1e6, burst=1_000_000)])
@@ -140,14 +138,14 @@ def test_who_does_not_take_its_answers_is_cut_off(dial: Dial, server: Server) ->
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     connection.settimeout(0.2)
     connections = server._thread._uvicorn.server_state.connections
-    until(lambda: connections)
+    wait_until(lambda: connections)
 
     def sent_in_vain() -> bool:
         with suppress(OSError):
             connection.sendall(request("GET /metrics HTTP/1.1", "Host: localhost") * 50)
         return not connections  # a client whose own buffer is full may not notice the end
 
-    until(sent_in_vain)
+    wait_until(sent_in_vain)
     assert httpx.get(f"{server.url}/live", timeout=60).status_code == 200
 
 

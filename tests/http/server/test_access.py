@@ -13,8 +13,9 @@ from streamweave_lab.http.client.client import bearer
 from streamweave_lab.http.server.access import RateLimiter
 from streamweave_lab.http.server.server import Server, serve
 from streamweave_lab.http.server.tokens import Token, find_token
-from tests.http.helpers import NO_TLS, TOKEN, until
+from tests.http.helpers import NO_TLS, TOKEN
 from tests.messages import mentions, wording
+from tests.waiting import wait_until
 
 LONG = "x" * 43
 
@@ -157,9 +158,9 @@ def test_a_served_run_notes_that_its_token_file_was_emptied(run: LocalRun, tmp_p
     file.write_text(LONG)
     with serve(run, token_file=file):
         file.write_text("")
-        until(lambda: "token.refused" in [event.event for event in run.events])
+        wait_until(lambda: "token.refused" in [event.event for event in run.events])
         file.write_text(LONG[::-1] + "y")
-        until(lambda: "token.renewed" in [event.event for event in run.events])
+        wait_until(lambda: "token.renewed" in [event.event for event in run.events])
 
 
 @pytest.mark.parametrize("given", ["", "a", "A-token-of-a-test-0123456789", TOKEN + "x", "ü", "\udcff"])

@@ -18,8 +18,9 @@ from streamweave_lab import LocalRun
 from streamweave_lab.http.server.access import Limits
 from streamweave_lab.http.server.certificate import Certificate
 from streamweave_lab.http.server.server import serve
-from tests.http.helpers import TOKEN, until
+from tests.http.helpers import TOKEN
 from tests.messages import mentions
+from tests.waiting import wait_until
 
 EC = ("ec", "-pkeyopt", "ec_paramgen_curve:P-256")
 RSA = ("rsa:2048",)
@@ -65,10 +66,10 @@ def test_new_connections_meet_a_renewed_certificate_and_a_broken_one_leaves_the_
         assert shown(server.port) == der(cert)
         shutil.copy(renewed[0], cert)
         shutil.copy(renewed[1], key)
-        until(lambda: shown(server.port) == der(renewed[0]))
-        until(lambda: "tls.renewed" in [event.event for event in run.events])
+        wait_until(lambda: shown(server.port) == der(renewed[0]))
+        wait_until(lambda: "tls.renewed" in [event.event for event in run.events])
         Path(key).write_text("no key")
-        until(lambda: "tls.refused" in [event.event for event in run.events])
+        wait_until(lambda: "tls.refused" in [event.event for event in run.events])
         refusal = next(event.message for event in run.events if event.event == "tls.refused")
         assert cert in refusal
         assert mentions(refusal, "the old certificate stays in use")

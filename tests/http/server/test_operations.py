@@ -15,6 +15,7 @@ from streamweave_lab.http.server.access import Limits
 from streamweave_lab.http.server.server import serve
 from tests.http.helpers import TOKEN
 from tests.messages import mentions, wording
+from tests.waiting import wait_until
 
 
 @contextmanager
@@ -200,8 +201,7 @@ def test_closing_the_server_lets_nobody_wait(run: LocalRun) -> None:
     waiting = threading.Thread(target=wait)
     waiting.start()
     asked = {"Authorization": f"Bearer {TOKEN}"}
-    while not httpx.get(f"{server.url}/operations", headers=asked, timeout=60).json()["operations"]:
-        time.sleep(0.02)
+    wait_until(lambda: httpx.get(f"{server.url}/operations", headers=asked, timeout=60).json()["operations"])
     began = time.monotonic()
     server.close()
     waiting.join(60)

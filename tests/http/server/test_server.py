@@ -27,6 +27,7 @@ from streamweave_lab.http.server.access import Limits
 from streamweave_lab.http.server.server import Server, serve, token_for
 from tests.http.helpers import NO_TLS
 from tests.messages import wording
+from tests.waiting import until, wait_until
 
 PROMTOOL = os.environ.get("PROMTOOL", "promtool")
 PROBES = ["/live", "/ready", "/startup", "/metrics"]
@@ -72,13 +73,13 @@ def blocked(run: LocalRun) -> Iterator[None]:
         released.set()
 
 
-def until(server: Server, path: str, status: int, saying: str = "") -> httpx.Response:
+def answer_with(server: Server, path: str, status: int, saying: str = "") -> httpx.Response:
     """Ask until the answer has this status and these words, a regular expression."""
-    give_up = time.monotonic() + 60
-    while (answer := get(server, path)).status_code != status or not re.search(saying, answer.text):
-        assert time.monotonic() < give_up, answer.text
-        time.sleep(0.02)
-    return answer
+    return wait_until(
+        lambda: get(server, path),
+        lambda answer: re.search(saying, answer.text) and answer.status_code == status,
+        every=0.02,
+    )
 
 
 def test_a_running_graph_is_live_and_ready(server: Server) -> None:
@@ -111,7 +112,7 @@ def test_probes_answer_at_once_while_the_loop_is_blocked_and_ready_says_why(serv
     said = r"the event loop has not answered for \d+ s: other code on it blocks it"
     took: list[float] = []
     with blocked(run), httpx.Client(base_url=server.url, timeout=60) as client:
-        not_ready = until(server, "/ready", 503, said)
+        not_ready = answer_with(server, "/ready", 503, said)
         assert not_ready.json()["status"] == "not ready"
         for probe in PROBES * 5:
             began = time.perf_counter()
@@ -125,7 +126,7 @@ def test_probes_answer_at_once_while_the_loop_is_blocked_and_ready_says_why(serv
         assert looked["flow"] == (False, wording("nothing moves while the event loop is silent"))
     # The fewest, lest it be the machine that is slow; and not the first, which the system acknowledges at once.
     assert sorted(took[8:])[2] < 0.04, "an answer in two parts must not wait for the acknowledgement of the first"
-    assert until(server, "/ready", 200).json()["reasons"] == []
+    assert answer_with(server, "/ready", 200).json()["reasons"] == []
 
 
 def test_probes_answer_while_the_loop_computes(server: Server, run: LocalRun) -> None:
@@ -154,14 +155,14 @@ def test_probes_answer_while_the_loop_computes(server: Server, run: LocalRun) ->
 
 def test_live_turns_503_once_the_loop_has_been_silent_for_longer_than_the_threshold(run: LocalRun) -> None:
     with serve(run, limits=Limits(silent=0.8)) as server:
-        until(server, "/live", 200)
+        answer_with(server, "/live", 200)
         with blocked(run):
-            dead = until(server, "/live", 503, r"the event loop has not answered for \d+ s \(limit 1 s\)").json()
+            dead = answer_with(server, "/live", 503, r"the event loop has not answered for \d+ s \(limit 1 s\)").json()
             assert dead["status"] == "not live"
             verbose = get(server, "/live?verbose").json()
             assert (verbose["graph"], verbose["state"]) == ("endless", "running")
             assert [(check["name"], check["ok"]) for check in verbose["checks"]] == [("event loop", False)]
-        until(server, "/live", 200)
+        answer_with(server, "/live", 200)
 
 
 def test_a_verb_that_a_blocked_loop_cannot_take_yet_is_an_operation_that_goes_on(run: LocalRun) -> None:
@@ -203,7 +204,7 @@ def test_a_failed_run_is_not_ready_and_says_which_node_failed() -> None:
     broken = Graph("broken", Replay("numbers", [1, 0]) >> Map("invert", lambda n: 1 / n) >> Count("counted"))
     run = broken.start(host="thread")
     with serve(run) as server:
-        answer = until(server, "/ready", 503)
+        answer = answer_with(server, "/ready", 503)
         assert "invert" in answer.json()["reasons"][0]
         assert get(server, "/live").status_code == 200
 
@@ -307,12 +308,12 @@ def test_a_server_ends_with_its_run_when_nobody_refers_to_either() -> None:
 
     async def watched() -> None:
         run, port = await served()
-        for _ in range(600):
+
+        def is_gone() -> bool:
             gc.collect()
-            if run() is None and not any(thread.name == "serve short" for thread in threading.enumerate()):
-                break
-            await asyncio.sleep(0.05)
-        assert run() is None
+            return run() is None and not any(thread.name == "serve short" for thread in threading.enumerate())
+
+        await until(is_gone, every=0.05)
         with socket.create_server(("127.0.0.1", port)):
             pass
 

@@ -10,7 +10,8 @@ import pytest
 
 import streamweave_lab as sw
 from tests.jupyter.charts.page import Page, holding
-from tests.jupyter.tables.test_sink_widget import on_a_loop, until
+from tests.jupyter.tables.test_sink_widget import on_a_loop
+from tests.waiting import until
 
 ALL = {"zoom": None, "asked": 0}
 

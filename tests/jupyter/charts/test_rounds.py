@@ -7,7 +7,8 @@ import pytest
 import streamweave_lab as sw
 from tests.jupyter.charts.page import Page
 from tests.jupyter.charts.test_live import Fed
-from tests.jupyter.tables.test_sink_widget import on_a_loop, until
+from tests.jupyter.tables.test_sink_widget import on_a_loop
+from tests.waiting import until
 
 KEYS = 1200
 

@@ -13,7 +13,8 @@ from streamweave_lab.errors import RunFailedError
 from streamweave_lab.jupyter.charts import discarded
 from tests.jupyter.charts.page import Page, holding
 from tests.jupyter.charts.test_live import Fed
-from tests.jupyter.tables.test_sink_widget import on_a_loop, until
+from tests.jupyter.tables.test_sink_widget import on_a_loop
+from tests.waiting import until
 
 
 def tens() -> Any:

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import json
-import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
@@ -16,6 +15,7 @@ from jupyter_client.blocking.client import BlockingKernelClient
 from streamweave_lab.jupyter.lab.channel import Listener, address, ask
 from tests.browser.lab import Lab
 from tests.http.helpers import Process
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -43,24 +43,16 @@ class Kernel:
             own = next((k for k in self.lab.api("streamweave/runs")["kernels"] if k["id"] == self.id), {"runs": []})
             return "runs" in own and own  # on a loaded machine it may be late
 
-        return {row["name"]: row for row in until(listed)["runs"]}
+        return {row["name"]: row for row in wait_until(listed)["runs"]}
 
     def row(self, name: str, word: str) -> Any:
-        return until(lambda: (row := self.rows().get(name)) and row["word"] == word and row)
+        return wait_until(lambda: (row := self.rows().get(name)) and row["word"] == word and row)
 
     def ask(self, **question: Any) -> Any:
         return self.lab.api(f"streamweave/kernels/{self.id}", question)
 
     def press(self, row: dict[str, Any], verb: str) -> Any:
         return self.ask(do="press", run=row["key"], verb=verb)
-
-
-def until(found: Callable[[], Any]) -> Any:
-    give_up = time.monotonic() + 120
-    while not (result := found()):
-        assert time.monotonic() < give_up
-        time.sleep(0.1)
-    return result
 
 
 @pytest.fixture(scope="module")
@@ -87,7 +79,7 @@ def test_listing_runs_is_no_activity_of_a_kernel_or_of_the_server(lab: Lab, kern
     kernel.cell("import sys; assert 'streamweave_lab' not in sys.modules")
     kernel.cell(IMPORTS + "run = waiting().start()")
     kernel.row("waiting", "Running")
-    before = until(lambda: (now := activity())[0]["execution_state"] == "idle" and now)
+    before = wait_until(lambda: (now := activity())[0]["execution_state"] == "idle" and now)
     for _ in range(5):
         assert list(kernel.rows()) == ["waiting"]
     assert activity() == before
@@ -108,7 +100,7 @@ def test_a_button_reaches_only_its_own_run_and_waits_for_a_cell_that_blocks(lab:
     assert "model" in kernel.ask(do="open", run=kernel.row("bad", "Failed")["key"])
 
     kernel.client.execute("os.mkdir('blocks')\nwhile os.path.exists('blocks'): time.sleep(0.02)")
-    until((lab.root / "blocks").exists)
+    wait_until((lab.root / "blocks").exists)
     assert kernel.press(row, "pause") == {}
     assert "pause" in kernel.rows()["waiting"]["note"]
     (lab.root / "blocks").rmdir()
@@ -142,7 +134,7 @@ def test_runs_in_other_processes_and_on_workers_are_listed_and_drained(kernel: K
             "run = sw.Graph('spread', Seeking('s') >> sw.Count('c')).start(workers=1, shards=2)"
         )
         kernel.press(kernel.row("spread", "Running"), "suspend")
-        until(lambda: "store=" in kernel.rows()["spread"]["note"])
+        wait_until(lambda: "store=" in kernel.rows()["spread"]["note"])
         for name, place in (("ticking", process.url), ("spread", "on workers")):
             row = kernel.row(name, "Running")
             assert place in row["facts"]
@@ -165,9 +157,9 @@ def test_a_saved_picture_changes_nothing_that_nbval_compares_and_outlives_its_ke
         assert output["data"] == outputs[0]["data"]
         return str(output["metadata"])
 
-    until(lambda: "was running at" in saved())
+    wait_until(lambda: "was running at" in saved())
     kernel.client.execute("os._exit(1)")
-    until(lambda: kernel.rows() == {})
+    wait_until(lambda: kernel.rows() == {})
     assert "<table" in saved()
     assert "ended" in kernel.ask(do="list")["refused"]
 

@@ -16,6 +16,7 @@ from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.testing.loop import run_virtual
 from tests.jupyter.runs import Limits
 from tests.jupyter.slow import orders, refusing
+from tests.waiting import until
 
 
 @pytest.fixture(autouse=True)
@@ -53,9 +54,7 @@ class Page:
             await asyncio.sleep(0.25)
 
     async def until(self, stage):
-        async with asyncio.timeout(120):
-            while stage not in self.stages:
-                await self.watch(1)
+        await until(lambda: stage in self.stages, every=1, pause=self.watch)
         return self.rows[self.stages.index(stage)]
 
     async def press(self, verb, row):

@@ -15,6 +15,7 @@ from streamweave_lab.jupyter.panels.drawer import LEASE_SECONDS, DrawerService
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.questions.test_peek import Hand
 from tests.http.helpers import TOKEN
+from tests.waiting import until
 
 OPEN = {"do": "drawer", "id": "1", "view": "v", "turn": 1, "port": "parse.out", "refusers": ["parse"]}
 SETTINGS = {"do": "drawer-settings", "id": "2", "node": "parse"}
@@ -24,13 +25,6 @@ def drawn(items=1_000_000):
     parse = sw.Map("parse", lambda n: {"said": f"row {n} has {12 // (n % 3)}"})
     rows = sw.Replay("rows", range(items), every=0.01)
     return sw.Graph("drawn", rows >> parse >> sw.Count("good"), parse.error >> sw.Count("bad"))
-
-
-async def until(found):
-    async with asyncio.timeout(60):
-        while not (result := found()):  # noqa: ASYNC110 - as frames do
-            await asyncio.sleep(0.1)
-    return result
 
 
 @pytest.mark.parametrize("where", ["loop", "thread", "server", pytest.param("workers", marks=pytest.mark.long)])

@@ -19,6 +19,7 @@ from streamweave_lab.jupyter.static_view import static_view
 from tests.jupyter.runs import Limits, waiting
 from tests.jupyter.test_controls import Desk
 from tests.messages import mentions, wording
+from tests.waiting import until
 
 Pair = tuple[LocalRun, RemoteRun]
 
@@ -79,9 +80,7 @@ def test_the_console_follows_it_to_its_end_and_lets_it_go(pair: Pair) -> None:
         console = Console(far)
         assert console.topology["url"] == far.url
         await far.stop()
-        async with asyncio.timeout(60):
-            while console._run is not None:  # noqa: ASYNC110 - as above
-                await asyncio.sleep(0.01)
+        await until(lambda: console._run is None)
         return console
 
     assert asyncio.run(main()).present["summary"]["state"] == "stopped"

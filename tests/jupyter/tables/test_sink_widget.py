@@ -15,6 +15,7 @@ import streamweave_lab as sw
 from streamweave_lab.jupyter.tables import live
 from streamweave_lab.jupyter.tables import widget as sink_widget
 from streamweave_lab.tables.rows import Query
+from tests.waiting import until
 
 
 class Page:
@@ -38,12 +39,6 @@ class Page:
 
 def on_a_loop(test: Callable[..., Any]) -> Callable[..., None]:
     return wraps(test)(lambda **arguments: asyncio.run(test(**arguments)))
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(120):
-        while not condition():  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
 
 
 def endless(**options: Any) -> Any:

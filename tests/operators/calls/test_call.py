@@ -43,7 +43,7 @@ def test_items_keep_their_order_and_windows_through_failures_checkpoints_and_res
     graph = sw.Graph("job", rows >> call >> sw.Collect("out"), call >> window >> sw.Collect("counts"))
 
     async def main():
-        for _ in range(4):
+        for _ in range(4):  # not a wait: it restarts the run at random moments
             run = graph.start(store=tmp_path / "state.db", resume=True)
             await asyncio.sleep(0.1 + dice.random() * 3)
             if run.status().state != "running":

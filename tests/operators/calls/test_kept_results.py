@@ -20,6 +20,7 @@ from streamweave_lab.errors import RunFailedError
 from streamweave_lab.graph.code.definitions import fingerprint_with_globals
 from streamweave_lab.testing.loop import run_virtual
 from tests.operators.calls.services import Service, busy, job, told
+from tests.waiting import until
 
 pytestmark = pytest.mark.filterwarnings("ignore::RuntimeWarning")
 
@@ -98,11 +99,11 @@ def test_no_row_is_paid_twice_over_random_failures_suspends_and_edits(seed, stor
 
     async def main():
         run = None
-        while True:
+        while True:  # not a wait: it restarts the run at random moments
             run = graph.start(resume=run is not None, **options)
             await asyncio.sleep(0.05 + dice.expovariate(0.3))
-            while (state := run.status().state) == "starting":  # noqa: ASYNC110 - it waits for the earlier run
-                await asyncio.sleep(0.1)
+            # It waits for the earlier run.
+            state = await until(lambda run=run: run.status().state, lambda state: state != "starting", every=0.1)
             if state == "stopped":
                 return run
             if state == "running" and store and dice.random() < 0.5:

@@ -14,6 +14,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import IllegalMoveError, RunFailedError
+from tests.waiting import until
 
 pytestmark = [pytest.mark.systems, pytest.mark.filterwarnings("ignore::RuntimeWarning")]
 
@@ -107,8 +108,7 @@ def test_workers_suspend_behind_a_retry_and_the_results_move_with_their_items(th
 
     async def main():
         run = graph.start(store=tmp_path / "state.db", workers=2, shards=2)
-        while len(model.answered) < 60:  # noqa: ASYNC110 - the server is in a thread
-            await asyncio.sleep(0.05)
+        await until(lambda: len(model.answered) >= 60)
         assert (await run.suspend()).committed
         model.status_for = lambda _: 200
         run = graph.start(store=tmp_path / "state.db", resume=True, **then)

@@ -10,6 +10,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.operators import Batches, Delay, Retry
 from streamweave_lab.testing import Drive, check_logic
 from streamweave_lab.testing.loop import run_virtual
+from tests.waiting import until
 
 both = pytest.mark.parametrize("awaited", [False, True])
 
@@ -51,14 +52,6 @@ class Numbers(sw.Source[int]):
             return sw.Wait(1.0) if self.clock.now() < self.until else sw.END
         self.position += 1
         return [self.position - 1]
-
-
-async def until(condition):
-    for _ in range(12_000):
-        if condition():
-            return
-        await asyncio.sleep(0.005)
-    pytest.fail("the condition never came true")
 
 
 def test_a_list_is_sent_when_it_is_full_or_old_or_the_node_is_full():

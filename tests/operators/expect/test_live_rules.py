@@ -7,6 +7,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.testing.loop import run_virtual
+from tests.waiting import until
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*the rule 'positive'")
 TOKEN = "a-token-that-is-long-enough-for-a-server"
@@ -91,12 +92,10 @@ def test_shards_are_judged_together_and_warn_once():
 def test_workers_verify_and_an_attached_run_has_their_finding():
     async def main():
         run = shop(lambda _: False, every=0.01).start(workers=2)
-        while not run.status().node("checks").recent_shares:  # noqa: ASYNC110 - a Status has no event
-            await asyncio.sleep(0.1)
+        await until(lambda: run.status().node("checks").recent_shares, every=0.1)
         assert (await run.configure(least=9, verify=5)).rolled_back
         await run.configure(least=9)
-        while not run.status().findings:  # noqa: ASYNC110 - a Status has no event
-            await asyncio.sleep(0.1)
+        await until(lambda: run.status().findings, every=0.1)
         await asyncio.sleep(2)
         assert not (await run.configure(least=8, verify=2)).rolled_back
         remote = await asyncio.to_thread(sw.attach, run.serve(port=0, token=TOKEN).url, token=TOKEN)

@@ -120,7 +120,7 @@ def test_the_loop_gets_turns_while_the_panes_of_many_keys_are_sent(size: Any) ->
         clock.append(run["w"].clock)
         loop = asyncio.get_running_loop()
         seen, held = [loop.time()], [run["w"].holds]
-        while not run.lifecycle.over:
+        while not run.lifecycle.over:  # not a wait: it takes samples
             await asyncio.sleep(0)
             seen.append(loop.time())
             held.append(run["w"].holds)
@@ -195,7 +195,7 @@ def test_the_loop_gets_turns_while_a_large_state_is_copied(tmp_path: Any) -> Non
         clock.append(run["w"].clock)
         loop = asyncio.get_running_loop()
         asked, seen = asyncio.ensure_future(run.checkpoint()), [loop.time()]
-        while not asked.done():
+        while not asked.done():  # not a wait: it takes samples
             await asyncio.sleep(0)
             seen.append(loop.time())
         assert asked.result().committed

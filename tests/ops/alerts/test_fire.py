@@ -7,9 +7,8 @@ import json
 import os
 import re
 import subprocess
-import time
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from importlib.resources import files
 from itertools import count
 from pathlib import Path
@@ -23,13 +22,13 @@ from ephemeral_port_reserve import reserve
 import streamweave_lab as sw
 from tests.cluster.orders import Shop
 from tests.cluster.stage import Stage
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.systems
 
 PROMETHEUS = os.environ.get("PROMETHEUS", "prometheus")
 RULES = (files("streamweave_lab.ops") / "alerts" / "streamweave.rules.yml").read_text()
 EVERY = "300ms"
-SECONDS = 120.0
 
 
 class Settings(sw.Config):
@@ -118,8 +117,7 @@ def unconfigurable(_: Path) -> sw.LocalRun:
 def forgetful(folder: Path) -> sw.LocalRun:
     store = Disk(folder / "checkpoints")
     run = start(sw.Graph("forgetful", source() >> sw.Count("kept")), store=store, checkpoint_every=0.2)
-    while not run.status().checkpoint.committed:  # type: ignore[union-attr]
-        time.sleep(0.01)
+    wait_until(lambda: run.status().checkpoint.committed)
     store.full = True
     return run
 
@@ -201,16 +199,14 @@ class Prometheus:
 
 
 def patiently(ask: Callable[[], Any], wanted: Callable[[Any], bool]) -> Any:
-    """What `ask` answers once it is what is wanted, or at last."""
-    give_up = time.monotonic() + SECONDS
-    while True:
-        try:
-            answer = ask()
-        except OSError:  # it is still starting
-            answer = None
-        if (answer is not None and wanted(answer)) or time.monotonic() > give_up:
-            return answer
-        time.sleep(0.1)
+    """What `ask` answers once it is what is wanted."""
+
+    def answer() -> Any:
+        with suppress(OSError):  # it is still starting
+            return ask()
+        return None
+
+    return wait_until(answer, lambda seen: seen is not None and wanted(seen), every=0.1)
 
 
 @pytest.fixture(scope="module")

@@ -2,7 +2,6 @@
 
 import asyncio
 import shutil
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -13,6 +12,7 @@ from streamweave_lab.errors import ConfigError, IllegalMoveError
 from streamweave_lab.ops.config import settled_files as config_files
 from streamweave_lab.ops.config import watch as config_watch
 from tests.messages import mentions, wording
+from tests.waiting import until
 
 
 @pytest.fixture(autouse=True)
@@ -47,12 +47,6 @@ def written(path: Path, text: str) -> Path:
     beside.write_text("schema_version = 1\n" + text)
     beside.replace(path)
     return path
-
-
-async def until(true: Callable[[], bool]) -> None:
-    async with asyncio.timeout(60):
-        while not true():  # noqa: ASYNC110 - the world outside sends no event
-            await asyncio.sleep(0.02)
 
 
 def factor(run: LocalRun) -> int:

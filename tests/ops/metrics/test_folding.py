@@ -14,6 +14,7 @@ from streamweave_lab.ops.metrics.prometheus import registry
 from streamweave_lab.ops.metrics.series_limit import PORTS, VARIABLE, port_limit, report_folded
 from streamweave_lab.status.document import EdgeStatus, NodeStatus
 from tests.messages import wording
+from tests.waiting import until
 
 Document = Callable[..., Status]
 
@@ -81,15 +82,6 @@ def test_a_thousand_ports_are_told_apart_unless_the_environment_says_otherwise()
             port_limit({VARIABLE: wrong})
 
 
-async def wait_for(run: sw.LocalRun, event: str) -> str:
-    for _ in range(200):
-        for each in run.status().events:
-            if each.event == event:
-                return each.message
-        await asyncio.sleep(0.005)
-    raise AssertionError(f"no {event}")
-
-
 def test_a_run_notes_once_that_nodes_are_told_together() -> None:
     async def watched() -> None:
         spill = sw.Collect[int]("spill")
@@ -97,7 +89,8 @@ def test_a_run_notes_once_that_nodes_are_told_together() -> None:
         await run.done()
         report_folded(run, run.status(), limit=2)
         report_folded(run, run.status(), limit=2)
-        assert await wait_for(run, "metrics.folded") == wording("nodes combined in the metrics")
+        folded = await until(lambda: [each for each in run.status().events if each.event == "metrics.folded"])
+        assert folded[0].message == wording("nodes combined in the metrics")
         assert [each.event for each in run.status().events].count("metrics.folded") == 1
 
     asyncio.run(watched())

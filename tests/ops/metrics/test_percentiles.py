@@ -13,7 +13,7 @@ from ephemeral_port_reserve import reserve
 import streamweave_lab as sw
 from streamweave_lab.runbooks.programs.prometheus import find_prometheus, query, write_settings
 from tests.ops.metrics.test_docs import PAGE
-from tests.recording.shop import until
+from tests.waiting import until
 
 pytestmark = pytest.mark.systems
 

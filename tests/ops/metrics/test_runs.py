@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import suppress
 from itertools import count
 from pathlib import Path
 
 import streamweave_lab as sw
 from streamweave_lab import Wait
 from streamweave_lab.ops.metrics.prometheus import registry
+from tests.waiting import until
 
 
 class Settings(sw.Config):
@@ -28,11 +28,7 @@ class Seen:
         return self._own.get_sample_value(f"streamweave_{name}", {"graph_id": self._graph, **labels})
 
     async def until(self, wanted: float, name: str, **labels: str) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(60):
-                while self(name, **labels) != wanted:  # noqa: ASYNC110
-                    await asyncio.sleep(0.005)
-        assert self(name, **labels) == wanted, f"{name}{labels}"
+        await until(lambda: self(name, **labels) == wanted)
 
 
 async def then_nothing(*numbers: int) -> AsyncIterator[int]:

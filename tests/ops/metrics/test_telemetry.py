@@ -29,6 +29,7 @@ from streamweave_lab.errors import ConfigError, MissingExtraError
 from streamweave_lab.ops.metrics.otel import target
 from tests.messages import mentions, wording
 from tests.ops.metrics.signals import with_signals
+from tests.waiting import until, wait_until
 
 pytestmark = pytest.mark.systems
 
@@ -139,13 +140,6 @@ def with_run(drawn: sw.Graph, use: Callable[[sw.LocalRun], Coroutine[Any, Any, N
 
     asyncio.run(whole())
     return kept[0]
-
-
-def eventually(true: Callable[[], object], seconds: float = 60.0) -> bool:
-    give_up = time.monotonic() + seconds
-    while not true() and time.monotonic() < give_up:
-        time.sleep(0.01)
-    return bool(true())
 
 
 def scraped(url: str) -> Series:
@@ -262,7 +256,7 @@ def test_the_environment_says_where_how_often_and_with_which_headers(
 
     async def use(run: sw.LocalRun) -> None:
         with run.export(headers={"Authorization": "Bearer letmein"}) as export:
-            assert await asyncio.to_thread(eventually, lambda: len(receiver.requests) >= 3)
+            await until(lambda: len(receiver.requests) >= 3)
             assert export.endpoint == f"{receiver.url}/collect/v1/metrics"
 
     with_run(waiting(), use)
@@ -291,7 +285,7 @@ def test_the_last_numbers_of_a_run_are_pushed_with_the_account_of_its_drain(rece
         await run.drain()
 
     with_run(waiting(), use)
-    assert eventually(lambda: receiver.requests)
+    wait_until(lambda: receiver.requests)
     numbers = {name: value for (name, _), value in pushed(receiver).items()}
     assert numbers["streamweave_drain_duration_seconds"] > 0
     assert numbers["streamweave_drain_dropped_items_total"] == 0
@@ -447,7 +441,7 @@ def test_a_program_prints_nothing_of_a_collector_that_is_not_there_and_ends_soon
 def test_a_cell_can_be_run_twice(receiver: Receiver) -> None:
     async def use(run: sw.LocalRun) -> None:
         first, second = run.export(receiver.url), run.export(receiver.url)
-        assert await asyncio.to_thread(eventually, lambda: "closed" in repr(first))
+        await until(lambda: "closed" in repr(first))
         assert "closed" not in repr(second)
 
     with_run(waiting(), use)

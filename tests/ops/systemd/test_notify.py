@@ -19,6 +19,7 @@ from streamweave_lab.ops.systemd import RELOAD_ANSWER, notifier_of, notifying
 from tests.messages import mentions, wording
 from tests.ops.systemd.notify_manager import Manager, Message, managing
 from tests.status.example import on_cluster
+from tests.waiting import until
 
 
 @pytest.fixture
@@ -109,8 +110,7 @@ def test_a_reload_behind_a_waiting_sink_is_answered_and_fails_only_for_a_wrong_f
         run = endless(held=True).start(Settings.load(file))
         with handle_signals(run, 1, lambda _: None), notifying(run, manager.environ):
             await next_ready(manager)
-            while not run.status().nodes[-1].held:  # noqa: ASYNC110 - no event reports a held item
-                await asyncio.sleep(0)
+            await until(lambda: run.status().nodes[-1].held, every=0)
             for limit, seconds, expected in [(5, 0.02, "0"), (0, 600, "1")]:
                 monkeypatch.setattr("streamweave_lab.cli.service.signals.RELOAD_WAIT_SECONDS", seconds)
                 file.write_text(f"schema_version = 1\nlimit = {limit}")

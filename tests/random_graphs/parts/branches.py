@@ -65,6 +65,7 @@ class _Pausing:
 
     async def __aiter__(self) -> AsyncIterator[Item]:
         for number, row in enumerate(self._rows):
+            # not a wait: it is the node's own code
             while number == self._pause_at and not self.may_continue:  # noqa: ASYNC110 - an Event has only one loop
                 await asyncio.sleep(0.02)
             yield item(*row)

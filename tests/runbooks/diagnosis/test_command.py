@@ -20,8 +20,8 @@ from streamweave_lab.runbooks import diagnosis
 from streamweave_lab.runbooks.diagnosis import Cause, Diagnosis
 from streamweave_lab.runbooks.diagnosis.next_runbook import next_runbook
 from tests.cli.conftest import silent_url  # noqa: F401 - a fixture
-from tests.http.helpers import until
 from tests.recording.shop import ended, shop
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.usefixtures("patient_record")
 
@@ -39,7 +39,7 @@ def test_the_address_shows_what_is_going_on_and_a_wrong_token_is_a_cause(tmp_pat
     run = sw.Graph("shop", rows >> sw.Count("out")).start(host="thread")
     try:
         with run.serve(token_file=token) as server:
-            until(lambda: run.status().ready)
+            wait_until(lambda: run.status().ready)
             run.ask("pause").result(60)
             said = ask("--url", server.url, "--token-file", token)
             refused = ask("--url", server.url, "--token-file", wrong, "--json")

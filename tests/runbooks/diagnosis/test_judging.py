@@ -322,7 +322,7 @@ def test_a_hang_that_made_a_suspend_time_out_is_the_root_and_is_over_only_if_the
         run, moments = sw.Graph("shop", hanging(0)).start(store=sw.FolderStore(tmp_path)), []
         await asyncio.sleep(waited)
         suspending = asyncio.ensure_future(run.suspend(timeout=30))
-        while not suspending.done():
+        while not suspending.done():  # not a wait: it takes samples
             moments.append(run.status())
             await asyncio.sleep(4)
         return PastRun(RunEnd("not_suspended", heard_at=-1), run.status(), tuple(moments))

@@ -8,7 +8,6 @@ from contextlib import ExitStack, closing, suppress
 from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
-from threading import Event
 from typing import Any
 from uuid import uuid4
 
@@ -24,6 +23,7 @@ from streamweave_lab.state.stores.piece_logs import in_tables
 from streamweave_lab.testing.store_checks import example
 from tests.postgres import PASSWORD
 from tests.state.logs import Log, logs_of, stored
+from tests.waiting import wait_until
 
 Make = Callable[..., TransactionalStore]
 
@@ -118,8 +118,7 @@ def test_a_copy_keeps_its_pieces_while_another_transaction_prunes_the_original(p
         with ThreadPoolExecutor(1) as thread, store.transaction(alone=False) as db:
             store.copy_in(db, "g", number, "copy")
             pruning = thread.submit(other.write, example("g"))
-            while not pruning.done() and not db.execute(waits).fetchall():
-                Event().wait(0.005)
+            wait_until(lambda: pruning.done() or db.execute(waits).fetchall())
         pruning.result()
         assert sums(store, "copy") == log.whole
 

@@ -17,7 +17,7 @@ from streamweave_lab.testing import check_store, damages_of
 from streamweave_lab.testing.store_checks import example
 from tests.postgres import Pooler, Server
 from tests.state.stores.test_postgres_store import OWNER, epochs
-from tests.state.test_leases import until
+from tests.waiting import wait_until
 
 HOLDERS = """SELECT pid FROM pg_locks
     WHERE locktype = 'advisory' AND classid = 'streamweave_leases'::regclass AND granted"""
@@ -99,7 +99,7 @@ def test_a_lease_behind_a_pooler_outlasts_a_restart_of_the_server(pooled: str, p
         postgres_server.stop()
         postgres_server.start()
         lease.write(example("flights", 1))
-        until(lambda: store.held("flights"))
+        wait_until(lambda: store.held("flights"))
     assert epochs(store) == [1]
 
 

@@ -29,7 +29,7 @@ from streamweave_lab.threads import in_thread
 from tests.postgres import Pooler, Server
 from tests.state.stores.test_pooled_store import HOLDERS, end_holder
 from tests.state.stores.test_postgres_store import epochs
-from tests.state.test_leases import until
+from tests.waiting import wait_until
 
 LIMIT = 1.5
 
@@ -64,7 +64,7 @@ def test_a_silent_holder_is_replaced_and_writes_nothing_more(url, short_limits):
         guarded = store._under(lease)
         guarded.write(example("flights", 1))
         with frozen(lease):
-            until(lambda: standby.held("flights") is None)
+            wait_until(lambda: standby.held("flights") is None)
             assert store._where in lease.problem
             with standby.hold("flights") as successor:
                 assert successor.term > lease.term > 0
@@ -81,8 +81,8 @@ def test_a_silent_holder_that_nobody_has_replaced_continues(url, short_limits):
     store = PostgresStore(url)
     with store.hold("100% o'clock?") as lease:
         with frozen(lease):
-            until(lambda: store.held(lease.graph) is None)
-        until(lambda: lease.problem is None)
+            wait_until(lambda: store.held(lease.graph) is None)
+        wait_until(lambda: lease.problem is None)
         assert store.held(lease.graph) is not None
         lease.write(example(lease.graph))
 
@@ -146,11 +146,11 @@ def test_a_lease_is_left_while_its_server_is_silent(postgres, short_limits):
         (pid,) = db.execute(HOLDERS).fetchone()
     os.kill(pid, signal.SIGSTOP)
     try:
-        until(lambda: lease.problem)
+        wait_until(lambda: lease.problem)
         lease.leave()
     finally:
         os.kill(pid, signal.SIGCONT)
-    until(lambda: store.held("flights") is None)
+    wait_until(lambda: store.held("flights") is None)
 
 
 def test_after_an_outage_a_standby_waits_for_the_holder(url, postgres_server):
@@ -189,7 +189,7 @@ def test_an_earlier_release_and_this_one_never_both_hold_a_run(url, postgres, sh
             with frozen(lease):
                 end_holder(postgres)
                 assert take_as_earlier_release(earlier)
-            until(lambda: lease.is_lost)
+            wait_until(lambda: lease.is_lost)
         Event().wait(LIMIT / 2)  # together with the wait of `hold`, this is longer than a lease of ours lasts
         with pytest.raises(StoreHeldError, match="process 7 on old"):
             store.hold("flights")
@@ -257,5 +257,5 @@ def test_a_url_with_two_hosts_follows_a_failover_to_a_replica_without_the_tables
             with pytest.raises(UnknownOutcomeError):
                 fail_over_in_a_commit()
             lease.write(example("flights", 2))
-            until(lambda: store.held("flights"))
+            wait_until(lambda: store.held("flights"))
         assert epochs(store) == [2]

@@ -24,7 +24,7 @@ from streamweave_lab.testing import check_store, damages_of
 from streamweave_lab.testing.store_checks import example
 from tests.messages import mentions, wording
 from tests.postgres import PASSWORD, Server
-from tests.state.test_leases import until
+from tests.waiting import wait_until
 
 ROOT = Path(__file__).parents[3]
 
@@ -179,7 +179,7 @@ def test_a_store_and_a_lease_continue_after_the_server_was_restarted(
             starting.start()
             lease.write(example("flights", epoch))  # waits until the server answers
             starting.join()
-            until(lambda: store.held("flights"))
+            wait_until(lambda: store.held("flights"))
             with pytest.raises(StoreHeldError):
                 store.hold("flights")
     assert epochs(store) == [3, 2, 1]
@@ -199,8 +199,7 @@ def test_a_server_killed_while_checkpoints_are_written_has_only_whole_ones(
 
     writing = Thread(target=write)
     writing.start()
-    while len(written) < 5:
-        pass
+    wait_until(lambda: len(written) >= 5, every=0)
     postgres_server.stop(signal.SIGKILL)
     writing.join()
     postgres_server.start()
@@ -309,7 +308,7 @@ def test_a_run_that_had_no_connection_while_another_had_the_lease_writes_nothing
     lease: Any = store.hold("flights")
     lease.write(example("flights", 1))
     break_connection(lease._lock_session).close()
-    until(lambda: store.held("flights") is None)
+    wait_until(lambda: store.held("flights") is None)
     with store.hold("flights") as other:
         other.write(example("flights", 2))
     with pytest.raises(StoreHeldError, match=wording("the lease went to another process")):

@@ -23,6 +23,7 @@ import numpy as np
 import psutil
 
 import streamweave_lab as sw
+from tests.waiting import until
 
 DAY = 86_400
 SUMS = {"n": sw.count(), "mean": sw.mean("price")}
@@ -149,9 +150,7 @@ async def filled(name, rows):
         out = [node >> sw.Count("out")] if "out" in node.outputs else []
         run = sw.Graph("filled", source >> port, *quiet, *out).start()
         runner = run.execution.core.by_name["it"]
-        while sum(runner.items_in.values()) < rows or runner.wakeup_due:
-            assert not run.settled, run.failure
-            await asyncio.sleep(0.01)
+        await until(lambda: sum(runner.items_in.values()) >= rows and not runner.wakeup_due, during=run, every=0.01)
     return run
 
 

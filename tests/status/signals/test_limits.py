@@ -19,6 +19,7 @@ from streamweave_lab.engine.readings import read_limits
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.status.signals import process
 from streamweave_lab.status.signals.figures import Limit, ProcessStatus
+from tests.waiting import until
 
 MB = 1 << 20
 
@@ -32,9 +33,7 @@ def waiting():
 
 
 async def limit_of(run, name):
-    async with asyncio.timeout(30):
-        while not (found := [each for each in run.status().limits if each.name == name]):  # noqa: ASYNC110 - a Status has no event
-            await asyncio.sleep(0.01)
+    found = await until(lambda: [each for each in run.status().limits if each.name == name], every=0.01)
     await run.stop()
     return found[0]
 
@@ -176,9 +175,7 @@ def test_a_worker_tells_its_memory_and_where_dask_would_kill_it(tmp_path):
     async def main(address):
         ids = sw.Replay("ids", range(10**6), time=float, speed=10)
         run = sw.Graph("g", ids >> sw.Count("out")).start(cluster=address, shards=1, store=tmp_path / "state.sqlite")
-        async with asyncio.timeout(120):
-            while len(run.status().processes) < 2:  # noqa: ASYNC110 - a Status has no event
-                await asyncio.sleep(0.1)
+        await until(lambda: len(run.status().processes) >= 2, every=0.1)
         await limit_of(run, "disk")
         return run.status()
 

@@ -4,7 +4,7 @@ import asyncio
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
-from tests.systems.shared.board import until
+from tests.waiting import until
 
 
 def source_of(kafka, topics, **options):
@@ -39,7 +39,7 @@ def followed(graph, count, **options):
 
     async def main():
         run = graph.start(**options)
-        await until(run, lambda: len(run["all"].items) >= count and has_caught_up(run))
+        await until(lambda: len(run["all"].items) >= count and has_caught_up(run), during=run)
         await (run.suspend() if "store" in options else run.drain())
         return run
 

@@ -10,7 +10,7 @@ from confluent_kafka.admin import ScramCredentialInfo, ScramMechanism, UserScram
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.errors import RunFailedError
-from tests.systems.mqtt.runs import running, until
+from tests.systems.mqtt.runs import running, wait_in
 from tests.systems.servers.kafka import PATIENCE, KafkaBroker
 from tests.systems.servers.web import HANG_UP, Reply, WebSite, in_turn
 
@@ -41,10 +41,10 @@ def copy_around(trouble, kafka, server, guarantee, folder):
     graph = sw.Graph(one, c.Kafka("in", server, one) >> c.KafkaTopic("out", server, other, guarantee=guarantee))
     with running(graph, store=sw.FolderStore(folder), checkpoint_every=0.5) as run:
         kafka.produce(one, [1])
-        until(run, lambda: kafka.read(other) == [1])
+        wait_in(run, lambda: kafka.read(other) == [1])
         trouble(run)
         kafka.produce(one, [2])
-        until(run, lambda: set(kafka.read(other)) == {1, 2})
+        wait_in(run, lambda: set(kafka.read(other)) == {1, 2})
     assert guarantee == "at least once" or kafka.read(other) == [1, 2]
 
 
@@ -62,7 +62,7 @@ def test_a_run_outlasts_its_tokens_and_an_outage_of_their_server(strict, guarant
 
     def trouble(run):
         outage.append(True)
-        until(run, lambda: "the function for oauth_cb" in str(run.status().reasons))
+        wait_in(run, lambda: "the function for oauth_cb" in str(run.status().reasons))
         outage.clear()
 
     outage = []
@@ -84,7 +84,7 @@ def test_new_clients_get_the_new_password(strict, guarantee, tmp_path):
 
     def trouble(run):
         set_password("second")
-        until(run, lambda: "second" in given)
+        wait_in(run, lambda: "second" in given)
 
     passwords, given = [], []
     set_password("first")

@@ -16,7 +16,7 @@ from streamweave_lab import connectors as c
 from streamweave_lab.connectors.kafka.reading import reader
 from streamweave_lab.errors import GraphError
 from tests.systems.kafka.reading import followed, graph_of, read, source_of, spread
-from tests.systems.shared.board import until
+from tests.waiting import until
 
 
 @dataclass
@@ -30,9 +30,9 @@ def test_one_line_follows_a_topic(kafka):
 
     async def main():
         run = sw.Graph("g", c.Kafka("in", kafka.address, topic) >> sw.Collect("all")).start()
-        await until(run, lambda: run["all"].items)
+        await until(lambda: run["all"].items, during=run)
         kafka.produce(topic, [{"n": 2}])
-        await until(run, lambda: len(run["all"].items) == 2)
+        await until(lambda: len(run["all"].items) == 2, during=run)
         assert (await run.drain()).complete
         assert run["all"].items == [{"n": 1}, {"n": 2}]
 
@@ -138,7 +138,7 @@ def test_behind_a_slow_step_the_lag_of_each_partition_shows_and_a_drain_leaves_t
 
     async def main():
         run = sw.Graph("g", source_of(kafka, topic) >> slow >> sw.Collect("all")).start()
-        await until(run, lambda: len(run["all"].items) > 5)
+        await until(lambda: len(run["all"].items) > 5, during=run)
         splits = {each.name: each for each in run.status().node("in").splits.listed}
         assert splits[f"{topic}/0"].backlog + splits[f"{topic}/0"].items == 20_000
         assert splits[f"{topic}/1"].backlog == 0

@@ -1,6 +1,7 @@
 """The source begins and continues at the right offsets, reports those that are gone, and moves nobody else's."""
 
 import asyncio
+import time
 from datetime import UTC, datetime
 from warnings import catch_warnings
 
@@ -13,7 +14,7 @@ from streamweave_lab.connectors.kafka.reading import group
 from streamweave_lab.errors import GapError, RunFailedError
 from streamweave_lab.testing.loop import run_virtual
 from tests.systems.kafka.reading import followed, graph_of, has_caught_up, read, said, source_of, spread
-from tests.systems.shared.board import until
+from tests.waiting import until, wait_until
 
 
 @pytest.fixture
@@ -39,8 +40,8 @@ def slow_graph_of(kafka, topic, pause=0.1):
 def suspended_early(graph, **options):
     async def main():
         run = graph.start(**options)
-        while len(run["all"].items) < 7:  # noqa: ASYNC110 - in virtual time, the broker may take hours
-            await asyncio.sleep(0.1)
+        # In virtual time, the broker may take hours.
+        await until(lambda: len(run["all"].items) >= 7, every=0.1, clock=time.monotonic)
         await run.suspend()
         return run["all"].items
 
@@ -98,10 +99,10 @@ def test_a_new_partition_is_read_from_its_beginning_although_the_start_is_the_la
 
     async def main():
         run = graph.start(store=store)
-        await until(run, lambda: has_caught_up(run))
+        await until(lambda: has_caught_up(run), during=run)
         kafka.grow_topic(topic, 2)
         kafka.produce(topic, ["while running"], partition=1)
-        await until(run, lambda: run["all"].items)
+        await until(lambda: run["all"].items, during=run)
         await run.suspend()
 
     asyncio.run(main())
@@ -116,7 +117,7 @@ def test_with_the_latest_a_crash_before_the_first_item_loses_nothing(kafka, stor
 
     async def main():
         run = graph.start(store=store, checkpoint_every="1h")
-        await until(run, lambda: run.status().checkpoint.committed > 1)
+        await until(lambda: run.status().checkpoint.committed > 1, during=run)
         await run.stop()
 
     asyncio.run(main())
@@ -161,7 +162,7 @@ def test_a_topic_that_is_deleted_under_a_run_fails_it(kafka, is_made_again, reas
 
     async def main():
         run = graph_of(kafka, topic).start()
-        await until(run, lambda: run["all"].items)
+        await until(lambda: run["all"].items, during=run)
         kafka.delete_topic(topic)
         if is_made_again:
             kafka.create_topic(topic)
@@ -182,11 +183,11 @@ def test_a_group_shows_the_offsets_of_checkpoints_and_never_decides_where_to_beg
 
     async def main():
         run = graph.start(store=store)
-        await until(run, lambda: len(run["all"].items) == 5)
+        await until(lambda: len(run["all"].items) == 5, during=run)
         await run.checkpoint()
-        await until(run, lambda: offsets_of(kafka, topic) == {0: 3, 1: 2})
+        await until(lambda: offsets_of(kafka, topic) == {0: 3, 1: 2}, during=run)
         kafka.produce(topic, [5], partition=1)
-        await until(run, lambda: len(run["all"].items) == 6)
+        await until(lambda: len(run["all"].items) == 6, during=run)
         assert offsets_of(kafka, topic) == {0: 3, 1: 2}
         await run.suspend()
 
@@ -200,9 +201,9 @@ def test_the_offsets_of_a_group_that_has_members_are_left_alone(kafka, store):
 
     async def main():
         run = graph_of(kafka, topic, group=topic).start(store=store)
-        await until(run, lambda: len(run["all"].items) == 3)
+        await until(lambda: len(run["all"].items) == 3, during=run)
         await run.checkpoint()
-        await until(run, lambda: said(run, "source.commit_failed"))
+        await until(lambda: said(run, "source.commit_failed"), during=run)
         await run.suspend()
         return run
 
@@ -271,8 +272,7 @@ def test_a_log_that_has_lost_its_end_is_a_gap(kafka):
     _, topic_id, _ = reader.read([], 10, 0)[0].position
     reader.remove(f"{topic}/0")
     reader.add(f"{topic}/0", [9, topic_id, None])
-    while not (gaps := [chunk for chunk in reader.read([f"{topic}/0"], 10, 0.05) if chunk.gap]):
-        pass
+    gaps = wait_until(lambda: [chunk for chunk in reader.read([f"{topic}/0"], 10, 0.05) if chunk.gap])
     reader.close()
     source.closed()
     assert "cut back from offset 9 or later, and now ends at 3" in gaps[0].gap

@@ -18,7 +18,7 @@ from streamweave_lab.connectors.kafka.cluster import Cluster
 from streamweave_lab.errors import AwayError, RunFailedError, ServerError
 from tests.systems.kafka.reading import graph_of, read, said, spread
 from tests.systems.servers.kafka import KafkaBroker
-from tests.systems.shared.board import until
+from tests.waiting import until
 
 
 class Shop(sw.Config):
@@ -114,7 +114,7 @@ def is_away(run):
 def test_a_client_without_tls_is_told_why_the_broker_may_hang_up(kafka):
     async def main():
         run = bounded(kafka.secure_address, "orders").start()
-        await until(run, lambda: "TLS" in " ".join(run.status().reasons))
+        await until(lambda: "TLS" in " ".join(run.status().reasons), during=run)
         await run.stop()
 
     asyncio.run(main())
@@ -130,11 +130,11 @@ def test_a_dead_broker_shows_holds_up_no_end_and_the_run_continues_when_it_is_ba
             sw.Graph(n, line).start(store=sw.FolderStore(tmp_path / n)) for n, line in zip(names, lines, strict=True)
         ]
         for run in runs:
-            await until(run, lambda run=run: len(run["all"].items) == 4)
+            await until(lambda run=run: len(run["all"].items) == 4, during=run)
         kafka.stop(kill=True)
         runs.append(graph_of(kafka, topic).start())
         for run in runs:
-            await until(run, lambda run=run: is_away(run))
+            await until(lambda run=run: is_away(run), during=run)
         waits, stopped, drained, suspended, late = runs
         assert "Connection refused" in " ".join(late.status().reasons)
         await asyncio.wait_for(asyncio.gather(stopped.stop(), drained.drain(), suspended.suspend()), 20)
@@ -142,7 +142,7 @@ def test_a_dead_broker_shows_holds_up_no_end_and_the_run_continues_when_it_is_ba
         await asyncio.to_thread(kafka.start)
         kafka.produce(topic, [4])
         for run in (waits, late):
-            await until(run, lambda run=run: len(run["all"].items) >= 5 and run.status().ready)
+            await until(lambda run=run: len(run["all"].items) >= 5 and run.status().ready, during=run)
             await run.drain()
             assert sorted(run["all"].items) == list(range(5))
             assert said(run, "source.continued")
@@ -166,9 +166,9 @@ def test_a_broker_that_dies_while_it_is_asked_for_offsets_is_away_and_no_partiti
 def test_a_broker_that_is_frozen_shows_and_holds_up_no_end():
     async def main(kafka):
         run = graph_of(kafka, spread(kafka, [1], 1)).start()
-        await until(run, lambda: run["all"].items)
+        await until(lambda: run["all"].items, during=run)
         kafka.process.send_signal(signal.SIGSTOP)
-        await until(run, lambda: is_away(run))
+        await until(lambda: is_away(run), during=run)
         assert (await asyncio.wait_for(run.drain(), 20)).complete
 
     with KafkaBroker() as kafka:

@@ -7,7 +7,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from tests.systems.kafka.reading import source_of, spread
-from tests.systems.shared.board import until
+from tests.waiting import until
 
 
 def windows_of(source):
@@ -34,7 +34,7 @@ def test_windows_close_on_workers_that_have_more_shards_than_there_are_partition
         run = windows_of(source_of(kafka, topic, time=float)).start(workers=2, shards=4)
         try:
             await run.started()
-            await until(run, lambda: sum(run.status().node("all").items_in.values()) == 3)
+            await until(lambda: sum(run.status().node("all").items_in.values()) == 3, during=run)
             assert (await run.drain()).complete
             assert sorted(counts(run)) == [500, 1000, 1000, 1000]
         finally:
@@ -49,7 +49,7 @@ def test_a_partition_that_never_had_a_message_becomes_idle(kafka):
 
     async def main():
         run = windows_of(source_of(kafka, topic, time=float, idle_after=0.2)).start()
-        await until(run, lambda: counts(run) == [1000, 1000])
+        await until(lambda: counts(run) == [1000, 1000], during=run)
         await run.stop()
 
     asyncio.run(main())

@@ -16,6 +16,7 @@ from streamweave_lab.errors import GraphError, RunFailedError, ServerError
 from tests.ledger import numbered
 from tests.systems.servers.kafka import KafkaBroker
 from tests.systems.shared.handing_over import copy_with_hand_overs
+from tests.waiting import until
 
 GUARANTEES = ["at least once", "effectively once"]
 both = pytest.mark.parametrize("guarantee", GUARANTEES)
@@ -55,12 +56,6 @@ def allow(kafka, kind, prefix, *operations):
     admin = kafka.admin()
     for done in admin.create_acls(bindings).values():
         done.result(60)
-
-
-async def until(condition):
-    async with asyncio.timeout(90):
-        while not condition():  # noqa: ASYNC110 - nothing announces it
-            await asyncio.sleep(0.02)
 
 
 KINDS = [{"store": True, "deterministic": False}, {"shards": 3}]
@@ -283,9 +278,7 @@ def waits(run):
 
 async def more_in(kafka, topic):
     before = len(await asyncio.to_thread(kafka.read, topic))
-    async with asyncio.timeout(90):
-        while len(await asyncio.to_thread(kafka.read, topic)) == before:
-            pass
+    await until(lambda: asyncio.to_thread(kafka.read, topic), lambda rows: len(rows) != before)
 
 
 def test_a_broker_that_is_away_makes_the_run_wait_and_nothing_is_lost_or_doubled(store):

@@ -19,6 +19,7 @@ from streamweave_lab.connectors.kafka.writing.transactions import Transactions
 from streamweave_lab.errors import AwayError, RunFailedError, StateError
 from streamweave_lab.testing.loop import run_virtual
 from tests.systems.failover import rows_sent_across_a_failover
+from tests.waiting import until
 
 
 @pytest.fixture
@@ -318,9 +319,7 @@ def test_a_run_may_move_between_one_loop_and_workers_and_go_back_there(kafka, to
         before = len(kafka.read(topic))
         run = graph.start(store=store, **options)
         await run.started()
-        async with asyncio.timeout(120):
-            while len(await asyncio.to_thread(kafka.read, topic)) < before + 50:
-                assert not run.settled, run.failure
+        await until(lambda: asyncio.to_thread(kafka.read, topic), lambda rows: len(rows) >= before + 50, during=run)
         await (run.savepoint("before") if end == "savepoint" else asyncio.sleep(0))
         await (run.stop() if end == "stop" else run.suspend())
         assert run.failure is None

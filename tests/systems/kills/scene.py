@@ -8,7 +8,7 @@ import shutil
 import signal
 import sys
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from random import Random
@@ -20,6 +20,7 @@ import psutil
 from tests.cluster.stage import ROOT, is_alive
 from tests.systems.kills.damage import KEYS, Damage, damage
 from tests.systems.kills.traffic import SYSTEMS, Traffic
+from tests.waiting import wait_until
 
 PATIENCE = 180.0
 
@@ -152,15 +153,19 @@ class Scene:
         return bool(self._job.status()) and all(newest.get(key, -1) >= self._since for key in range(KEYS))
 
     def _until_it_works(self) -> None:
-        self._until(f"each key has a row of message {self._since} or a later one", self._works)
-
-    def _until(self, what: str, condition: Callable[[], bool]) -> None:
-        end = monotonic() + PATIENCE
-        while not condition():
+        def check_and_sleep(seconds: float) -> None:
             self._job.check()
             self._traffic.check()
-            assert monotonic() < end, f"waited in vain until {what}: {self._traffic.newest}, {self._job.status()}"
-            sleep(0.05)
+            sleep(seconds)
+
+        wait_until(
+            self._works,
+            what=f"each key has a row of message {self._since} or a later one",
+            story=lambda: f"{self._traffic.newest}, {self._job.status()}",
+            seconds=PATIENCE,
+            every=0.05,
+            pause=check_and_sleep,
+        )
 
 
 def plan(kills: int, restarts: int, shards: int, chance: Random) -> list[str]:

@@ -24,6 +24,7 @@ from tests.systems.kills.job import IN, OUT
 from tests.systems.servers.kafka import KafkaBroker
 from tests.systems.servers.mosquitto import Mosquitto
 from tests.systems.servers.redis import RedisProcess
+from tests.waiting import wait_until
 
 RATE = 100
 """Messages a second, at most."""
@@ -206,8 +207,7 @@ class MQTTTraffic(Traffic):
         self.server.stop()
 
     def until_subscribed(self) -> None:
-        while not self.server.subscribers(IN) and not self._enough.wait(0.05):
-            pass
+        wait_until(lambda: self.server.subscribers(IN) or self._enough.is_set(), seconds=180, every=0.05)
 
     def output(self) -> list[Row]:
         self._note_answers()

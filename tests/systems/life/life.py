@@ -8,12 +8,13 @@ from contextlib import closing
 from itertools import count
 from pathlib import Path
 from random import Random
-from time import monotonic, sleep
+from time import monotonic
 from typing import NamedTuple
 
 from tests.systems.life.alerts import Prometheus
 from tests.systems.life.sales import CUSTOMERS, Row, damage, read_output, results
 from tests.systems.life.service import PATIENCE, Service, Size
+from tests.waiting import WaitedInVainError, wait_until
 
 ONE_LOOP = Size()
 ON_WORKERS = [Size(2), Size(2, 2), Size(2, 3), Size(2, 5), Size(1, 4), Size(3, 4)]
@@ -117,14 +118,21 @@ class Life:
         """
         self._sales.finish_line()
         expected = results(self._sales.all, self._sales.rises)
-        fewest, give_up = math.inf, math.inf
-        while due := self._due(expected, but):
-            if (rows := sum(map(len, due.values()))) < fewest:  # a replay may take any time while it advances
-                fewest, give_up = rows, monotonic() + PATIENCE
-            if monotonic() > give_up:
-                raise DamageError(due)
-            self._service.check_alive("the output was complete")
-            sleep(0.1)
+
+        def look() -> dict[str, list[Row]]:
+            if due := self._due(expected, but):
+                self._service.check_alive("the output was complete")
+            return due
+
+        def count(due: dict[str, list[Row]]) -> int:
+            return sum(map(len, due.values()))
+
+        due = look()
+        while due:  # a replay may take any time while it advances
+            try:
+                due = wait_until(look, lambda now, before=due: count(now) < count(before), seconds=PATIENCE, every=0.1)
+            except WaitedInVainError as error:
+                raise DamageError(look()) from error
 
     def _due(self, expected: set[Row], but: Sequence[str]) -> dict[str, list[Row]]:
         """Return the differences that may still pass. Raises: DamageError for the others."""

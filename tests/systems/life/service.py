@@ -20,6 +20,7 @@ from ephemeral_port_reserve import reserve
 from streamweave_lab.cli.main import main
 from tests.systems.life.sales import Sales
 from tests.systems.life.systemd import Systemd
+from tests.waiting import wait_until
 
 PATIENCE = 120.0
 TOKEN = "of-the-life-of-a-service-1234567890"
@@ -133,16 +134,21 @@ class Service:
 
     def sell_for(self, seconds: float) -> None:
         end = monotonic() + seconds
-        while (left := end - monotonic()) > 0:
+        while (left := end - monotonic()) > 0:  # not a wait: it sells
             self.sales.sell()
             sleep(min(left, 0.03))
 
-    def _wait_a_little(self, since: float) -> None:
-        """Sell less and less often while a wait lasts, so that a slow machine does not get more work."""
-        if monotonic() - self._sold_at > max(0.05, (monotonic() - since) / 10):
-            self._sold_at = monotonic()
-            self.sales.sell()
-        sleep(0.02)
+    def _selling_pause(self) -> Callable[[float], None]:
+        """Return a pause that sells less and less often, so that a slow machine does not get more work."""
+        since = monotonic()
+
+        def pause(seconds: float) -> None:
+            if monotonic() - self._sold_at > max(0.05, (monotonic() - since) / 10):
+                self._sold_at = monotonic()
+                self.sales.sell()
+            sleep(seconds)
+
+        return pause
 
     def check_alive(self, before: str) -> None:
         code = self.systemd.exit_code()
@@ -151,21 +157,22 @@ class Service:
 
     def until(self, what: str, condition: Callable[[], object]) -> None:
         """Wait for something while the process lives."""
-        began = monotonic()
-        while not condition():
-            self.check_alive(what)
-            assert monotonic() < began + PATIENCE, f"waited in vain until {what}"
-            self._wait_a_little(began)
+        pause = self._selling_pause()
+        wait_until(lambda: condition() or self.check_alive(what), what=what, seconds=PATIENCE, every=0.02, pause=pause)
 
     def until_ready(self) -> None:
         self.until("it was ready", self.systemd.is_ready)
 
     def until_ended(self, *codes: int) -> None:
         """Wait for the end of the process, which must come within the unit's time and with one of these exit codes."""
-        began = monotonic()
-        while (code := self.systemd.exit_code()) is None:
-            assert monotonic() < began + self.systemd.stop_seconds, "it did not end within TimeoutStopSec"
-            self._wait_a_little(began)
+        code = wait_until(
+            self.systemd.exit_code,
+            lambda code: code is not None,
+            what="it ends within TimeoutStopSec",
+            seconds=self.systemd.stop_seconds,
+            every=0.02,
+            pause=self._selling_pause(),
+        )
         assert code in codes, f"the service ended with {code}"
 
     def stop(self) -> None:

@@ -10,9 +10,12 @@ import socket
 import subprocess
 from collections import defaultdict
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import psutil
+
+from tests.waiting import wait_until
 
 REPOSITORY = Path(__file__).parents[3]
 
@@ -96,8 +99,10 @@ class Systemd:
             assert self._spawn(line).wait() == 0
         self.reloading = self._spawn(last, MAINPID=str(self._process.pid))
         # So that what follows meets a reload which has begun.
-        while self.exit_code() is None and self.reloading.poll() is None and "RELOADING=1" not in self._listen():
-            select.select([self._notices], [], [], 0.1)
+        wait_until(self._has_reload_begun, every=0.1, pause=partial(select.select, [self._notices], [], []))
+
+    def _has_reload_begun(self) -> bool:
+        return self.exit_code() is not None or self.reloading.poll() is not None or "RELOADING=1" in self._listen()
 
     def _spawn(self, line: str, **variables: str) -> subprocess.Popen:
         return subprocess.Popen(shlex.split(line.lstrip("+").replace("$$", "$")), env=self._variables | variables)

@@ -4,7 +4,8 @@ from contextlib import contextmanager
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
-from tests.systems.servers.mosquitto import PATIENCE, wait_until
+from tests.systems.servers.mosquitto import PATIENCE
+from tests.waiting import wait_until
 
 
 def reading(server, topics, **options):
@@ -32,18 +33,19 @@ def do(run, verb):
     return run.ask(verb).result(PATIENCE)
 
 
-def until(run, condition):
-    wait_until(lambda: run.settled or condition(), "what the test waits for")
+def wait_in(run, condition):
+    """Wait for something that happens while the run works, and raise the run's failure if it has one."""
+    wait_until(condition, during=run)
     run.raise_failure()
 
 
 def got(run, count, node="got"):
-    until(run, lambda: len(run[node].items) >= count)
+    wait_in(run, lambda: len(run[node].items) >= count)
     return list(run[node].items)
 
 
 def failure(run):
-    wait_until(lambda: run.settled, "the failure")
+    wait_until(lambda: run.settled)
     return str(run.failure)
 
 

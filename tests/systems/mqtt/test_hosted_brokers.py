@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.systems.mqtt.runs import at, events, got, reading, running, until
+from tests.systems.mqtt.runs import at, events, got, reading, running, wait_in
 from tests.systems.servers.mosquitto import Mosquitto
 
 
@@ -22,7 +22,7 @@ def test_a_changed_client_id_is_reported_with_a_remedy_that_works(store):
         broker.publish("devices/press7", [1], retain=True)
         graph = reading(broker.address, "devices/press7", client_id="press7")
         with running(graph) as run:
-            until(run, lambda: events(run, "source.client_id_changed"))
+            wait_in(run, lambda: events(run, "source.client_id_changed"))
         assert "give the run a store" in events(run, "source.client_id_changed")[0]
         with running(graph, store=store) as run:
             assert (got(run, 1), events(run, "source.client_id_changed")) == ([1], [])

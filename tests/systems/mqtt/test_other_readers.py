@@ -7,7 +7,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.connectors.messages.message import headers_of, pairs_of
-from tests.systems.mqtt.runs import at, events, got, reading, running, until
+from tests.systems.mqtt.runs import at, events, got, reading, running, wait_in
+from tests.waiting import until
 
 
 def warnings_of(run):
@@ -53,7 +54,7 @@ def test_a_second_start_on_workers_gets_all_messages_of_a_shared_subscription(br
 
 def test_a_look_at_a_shared_subscription_says_that_it_takes_a_share(broker, topic):
     with running(reading(broker.address, f"$share/plant/{topic}")) as run:
-        until(run, lambda: events(run, "source.shared_subscription"))
+        wait_in(run, lambda: events(run, "source.shared_subscription"))
         assert "away from the other members" in warnings_of(run)[0]
 
 
@@ -74,7 +75,7 @@ def test_two_runs_with_one_client_id_say_so(broker, topic, tmp_path):
     with running(one, store=sw.FolderStore(tmp_path / "a")) as run:
         broker.wait_for_subscriber(topic)
         with running(two, store=sw.FolderStore(tmp_path / "b")):
-            until(run, lambda: events(run, "source.client_id_shared"))
+            wait_in(run, lambda: events(run, "source.client_id_shared"))
     (said,) = events(run, "source.client_id_shared")
     assert f"client id {topic!r} too" in said
 

@@ -11,8 +11,9 @@ import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.connectors.mqtt import connection, reader
 from streamweave_lab.state import outages
-from tests.systems.mqtt.runs import at, do, events, failure, got, reading, running, until
-from tests.systems.servers.mosquitto import Mosquitto, wait_until
+from tests.systems.mqtt.runs import at, do, events, failure, got, reading, running, wait_in
+from tests.systems.servers.mosquitto import Mosquitto
+from tests.waiting import wait_until
 
 each_version = pytest.mark.parametrize("version", ["5", "3.1.1"])
 
@@ -53,7 +54,7 @@ def test_a_kill_before_the_commit_loses_no_message(broker, topic, store, tmp_pat
     broker.publish(topic, [8])
     graph = sw.Graph("meters", c.MQTT("in", broker.address, topic) >> sw.Map("kill", int) >> sw.Collect("got"))
     with running(graph, store=store, resume=True) as run:
-        until(run, lambda: 8 in run["got"].items)
+        wait_in(run, lambda: 8 in run["got"].items)
         assert sorted(set(run["got"].items)) == list(range(9))
 
 
@@ -107,7 +108,7 @@ def test_after_the_broker_lost_the_session_the_source_subscribes_again_and_repor
         broker.wait_for_subscriber("t", 2)
         broker.publish("t", [1])
         assert got(run, 2) == [0, 1]
-        until(run, lambda: events(run, "source.gap"))  # another thread can see the items of a slice before its events
+        wait_in(run, lambda: events(run, "source.gap"))  # another thread can see the items of a slice before its events
         [said] = events(run, "source.gap")
         assert "has lost the session" in said
 
@@ -133,9 +134,9 @@ def test_messages_that_a_full_queue_has_dropped_are_a_gap(broker, topic, store):
         broker.publish(topic, [1101])
         assert "has left out at least 100 messages" in failure(run)
     with running(reading(broker.address, topic, on_gap="continue"), store=store, resume=True) as run:
-        until(run, lambda: 1101 in run["got"].items)
+        wait_in(run, lambda: 1101 in run["got"].items)
         assert sorted(set(run["got"].items)) == [*range(1001), 1101]
-        until(run, lambda: events(run, "source.gap"))  # another thread can see the items of a slice before its events
+        wait_in(run, lambda: events(run, "source.gap"))  # another thread can see the items of a slice before its events
         assert len(events(run, "source.gap")) == 1
 
 
@@ -146,7 +147,7 @@ def test_overlapping_filters_and_forbidden_topics_are_no_gap(version):
         broker.wait_for_subscriber("t/#")
         for number, name in enumerate(["t/open", "t/closed", "t/open", "t/open"]):
             broker.publish(name, [number])
-        until(run, lambda: 3 in run["got"].items)
+        wait_in(run, lambda: 3 in run["got"].items)
         assert set(run["got"].items) == {0, 2, 3}
 
 
@@ -174,14 +175,14 @@ def test_the_run_waits_for_a_broker_that_is_away_at_the_start_or_later(store, ha
         broker.stop()
         with running(reading(broker.address, "t"), store=store if has_store else None) as run:
             for number in range(2):
-                until(run, lambda: is_waiting(run))
+                wait_in(run, lambda: is_waiting(run))
                 assert f"the broker {broker.address} cannot be reached" in str(run.status().reasons)
                 broker.start()
                 broker.wait_for_subscriber("t")
                 broker.publish("t", [number])
-                until(run, lambda number=number: number in run["got"].items and not is_waiting(run))
+                wait_in(run, lambda number=number: number in run["got"].items and not is_waiting(run))
                 broker.stop()
-            until(run, lambda: is_waiting(run))
+            wait_in(run, lambda: is_waiting(run))
             do(run, "suspend" if has_store else "drain")
             assert run.failure is None
 
@@ -192,9 +193,9 @@ def test_a_frozen_broker_counts_as_away(monkeypatch):
     with Mosquitto() as broker, running(reading(broker.address, "t", on_gap="continue")) as run:
         broker.wait_for_subscriber("t")
         broker.process.send_signal(signal.SIGSTOP)
-        until(run, lambda: "has not answered" in str(run.status().reasons))
+        wait_in(run, lambda: "has not answered" in str(run.status().reasons))
         broker.process.send_signal(signal.SIGCONT)
-        until(run, lambda: not is_waiting(run))
+        wait_in(run, lambda: not is_waiting(run))
 
 
 @each_version
@@ -207,10 +208,10 @@ def test_a_look_and_a_rehearsal_leave_the_deployed_session_alone_and_none_of_the
         with running(graph, resume=resume, ends_by="drain") as look:
             broker.wait_for_subscriber(topic, number)
             broker.publish(topic, [number])
-            until(look, lambda number=number: number in look["got"].items)
+            wait_in(look, lambda number=number: number in look["got"].items)
             assert 1 not in look["got"].items
         client = broker.subscribers(topic)[-1]
-        wait_until(lambda client=client: f"Client {client} disconnected" in broker.log, "the end")
+        wait_until(lambda client=client: f"Client {client} disconnected" in broker.log)
         assert not broker.has_session(client)
     with running(graph, store=store, resume=True) as run:
         assert got(run, 4) == [0, 1, 2, 3]
@@ -229,7 +230,7 @@ def test_the_session_moves_from_one_loop_to_workers_and_to_other_shards(broker, 
                 await run.started()
                 await asyncio.to_thread(broker.wait_for_subscriber, topic)
                 await asyncio.to_thread(broker.publish, topic, range(200 * turn, 200 * turn + 100))
-                await asyncio.to_thread(until, run, lambda turn=turn: len(heard) >= 200 * turn + 100)
+                await asyncio.to_thread(wait_in, run, lambda turn=turn: len(heard) >= 200 * turn + 100)
             finally:
                 await run.suspend()
             broker.publish(topic, range(200 * turn + 100, 200 * turn + 200))

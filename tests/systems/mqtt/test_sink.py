@@ -8,8 +8,9 @@ import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.errors import GraphError, RunFailedError
 from streamweave_lab.state import outages
-from tests.systems.mqtt.runs import at, do, got, reading, running, until
-from tests.systems.servers.mosquitto import Mosquitto, wait_until
+from tests.systems.mqtt.runs import at, do, got, reading, running, wait_in
+from tests.systems.servers.mosquitto import Mosquitto
+from tests.waiting import wait_until
 
 
 def writing(items, server, topic, **options):
@@ -18,7 +19,7 @@ def writing(items, server, topic, **options):
 
 
 def values(heard, count):
-    wait_until(lambda: len(heard) >= count, "the last message")
+    wait_until(lambda: len(heard) >= count, what="the last message has come")
     return [json.loads(each.payload) for each in heard]
 
 
@@ -57,7 +58,7 @@ def test_a_message_that_is_not_authorized_leaves_by_error():
 def test_an_oversize_message_leaves_by_error_and_the_others_arrive(limit, version, said):
     with Mosquitto(f"{limit} 1000") as broker, broker.listening("t") as heard:
         [bad] = writing([*range(30), "x" * 2000, *range(30, 60)], at(broker, version), "t").run_to_end()["bad"].items
-        wait_until(lambda: set(values(heard, 60)) == set(range(60)), "the last message")
+        wait_until(lambda: set(values(heard, 60)) == set(range(60)), what="the last message has come")
     assert bad.item == "x" * 2000
     assert said in str(bad.error)
 
@@ -75,9 +76,9 @@ def test_the_sink_waits_for_a_broker_that_is_away_and_loses_nothing(store, monke
         with running(sw.Graph("queue", sw.Queue("in") >> c.MQTTTopic("out", broker.address, "t")), store=store) as run:
             for number in range(2):
                 run["in"].put_nowait(number)
-                until(run, lambda: "cannot be reached" in str(run.status().reasons))
+                wait_in(run, lambda: "cannot be reached" in str(run.status().reasons))
                 broker.start()
-                until(run, lambda number=number: number in values(heard, 0))
+                wait_in(run, lambda number=number: number in values(heard, 0))
                 assert do(run, "checkpoint").committed
                 broker.stop()
 

@@ -12,7 +12,7 @@ import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.connectors.mqtt import connection, inbox
 from streamweave_lab.errors import GraphError
-from tests.systems.mqtt.runs import at, do, events, failure, got, reading, running, until
+from tests.systems.mqtt.runs import at, do, events, failure, got, reading, running, wait_in
 from tests.systems.servers.mosquitto import Mosquitto
 
 
@@ -87,9 +87,9 @@ def test_a_paused_run_holds_only_so_much_says_so_and_stays_connected(topic, monk
         broker.wait_for_subscriber(topic)
         do(run, "pause")
         broker.publish(topic, values)
-        until(run, lambda: events(run, "source.full"))
+        wait_in(run, lambda: events(run, "source.full"))
         pings = broker.log.count("Received PINGREQ")
-        until(run, lambda: broker.log.count("Received PINGREQ") > pings + 3)
+        wait_in(run, lambda: broker.log.count("Received PINGREQ") > pings + 3)
         assert len(run["in"]._calls._reader._inbox.waiting) < 30
         do(run, "resume")
         assert got(run, 200) == values
@@ -102,7 +102,7 @@ def test_messages_with_qos_0_arrive_with_one_warning(broker, topic, store):
         for number in range(4):
             broker.publish(topic, [number], qos=number % 3)
         assert got(run, 4) == [0, 1, 2, 3]
-        until(run, lambda: events(run, "source.qos_0"))
+        wait_in(run, lambda: events(run, "source.qos_0"))
         (warning,) = events(run, "source.qos_0")
         assert topic not in warning
 
@@ -188,6 +188,6 @@ def test_a_run_without_a_store_reports_the_messages_that_had_arrived_when_it_end
         got(run, 1)
         do(run, "pause")
         broker.publish(topic, range(5))
-        until(run, lambda: run.status().node("in").backlog == 5)
+        wait_in(run, lambda: run.status().node("in").backlog == 5)
         do(run, "stop")
     assert "5 messages had arrived and not entered the graph" in events(run, "source.gap")[0]

@@ -15,8 +15,8 @@ from streamweave_lab.connectors.redis.connection import Connection
 from streamweave_lab.errors import AwayError, RunFailedError, ServerError, StreamweaveError
 from tests.systems.redis.runs import numbers, read, texts, write
 from tests.systems.servers.redis import RedisProcess
-from tests.systems.shared.board import until
 from tests.systems.shared.handing_over import copy_with_hand_overs
+from tests.waiting import until
 
 PASSWORD = "p4ss-w0rd-7391"
 
@@ -102,10 +102,10 @@ def test_a_stream_can_be_waited_for_and_silence_is_no_outage(server, stream, sta
 
     async def main():
         run = sw.Graph("wait", source >> sw.Collect("all")).start()
-        await until(run, lambda: run["in"].backlog == 0 and run["in"]._is_reachable)
+        await until(lambda: run["in"].backlog == 0 and run["in"]._is_reachable, during=run)
         await asyncio.sleep(0.7 if start == "earliest" else 0)
         server.add(stream, numbers(3))
-        await until(run, lambda: run["all"].items == numbers(3))
+        await until(lambda: run["all"].items == numbers(3), during=run)
         await run.drain()
         assert texts(run, "source.waiting") == []
 
@@ -118,11 +118,11 @@ def test_latest_survives_a_crash_before_the_first_item(server, stream, tmp_path)
 
     async def main():
         run = graph.start(store=(store := sw.SqliteStore(tmp_path / "state.db")))
-        await until(run, lambda: (saved := store.latest("latest")) and saved.epoch)
+        await until(lambda: (saved := store.latest("latest")) and saved.epoch, during=run)
         await run.stop()
         server.add(stream, numbers(5, 8))
         run = graph.start(store=store, resume=True)
-        await until(run, lambda: run["all"].items == numbers(5, 8))
+        await until(lambda: run["all"].items == numbers(5, 8), during=run)
         await run.drain()
 
     asyncio.run(main())
@@ -139,7 +139,7 @@ def test_a_copy_with_a_slow_step_is_suspended_stopped_and_resumed(server, stream
         store = sw.SqliteStore(tmp_path / "state.db")
         for resume, end in ((False, "suspend"), (True, "stop")):
             run, more = graph.start(store=store, resume=resume), server.client.xlen(copy) + 50
-            await until(run, lambda run=run, more=more: run["in"].position > more)
+            await until(lambda run=run, more=more: run["in"].position > more, during=run)
             await getattr(run, end)()
         assert 0 < server.client.xlen(copy) < 3_000
         server.add(stream, numbers(5))
@@ -155,10 +155,10 @@ def test_the_backlog_stays_fresh_in_a_pause(server, stream):
 
     async def main():
         run = sw.Graph("lag", c.Redis("in", server.address, stream) >> sw.Count("all")).start()
-        await until(run, lambda: run["all"].count == 3)
+        await until(lambda: run["all"].count == 3, during=run)
         await run.pause()
         server.add(stream, numbers(3_000))
-        await until(run, lambda: run["in"].backlog == 3_000)
+        await until(lambda: run["in"].backlog == 3_000, during=run)
         await run.stop()
 
     asyncio.run(main())
@@ -172,13 +172,15 @@ def test_a_gap_fails_the_run_and_on_gap_continues_it(server, stream, tmp_path):
         return graph.start(store=sw.SqliteStore(tmp_path / "state.db"), resume=True)
 
     async def main():
-        await until(run := start(), lambda: len(run["all"].items) == 3)
+        run = start()
+        await until(lambda: len(run["all"].items) == 3, during=run)
         await run.suspend()
         server.add(stream, numbers(3, 9))
         server.client.xtrim(stream, 2, approximate=False)
         with pytest.raises(RunFailedError, match=r'has lost 4 of the entries.*on_gap="continue"'):
             await start().done()
-        await until(run := start(on_gap="continue"), lambda: run["all"].items[-2:] == numbers(7, 9))
+        run = start(on_gap="continue")
+        await until(lambda: run["all"].items[-2:] == numbers(7, 9), during=run)
         await run.drain()
         assert len(texts(run, "source.gap")) == 1
 
@@ -192,11 +194,11 @@ def test_a_run_waits_while_the_server_is_away_and_copies_each_entry_once(tmp_pat
         graph = sw.Graph("copy", c.Redis("in", server.address, "in") >> c.RedisStream("out", server.address, "out"))
         run = graph.start(store=sw.SqliteStore(tmp_path / "state.db"))
         for count in (200, 300):
-            await until(run, lambda: server.address in str(run.status().reasons))
+            await until(lambda: server.address in str(run.status().reasons), during=run)
             assert not run.status().ready
             server.start()
             server.add("in", numbers(count - 100, count))
-            await until(run, lambda count=count: run["in"].position == count)
+            await until(lambda count=count: run["in"].position == count, during=run)
             server.stop(signal.SIGKILL)
         server.start()
         await run.drain()
@@ -211,12 +213,12 @@ def test_a_server_that_loads_its_data_is_away():
 
     async def main(server):
         run = sw.Graph("load", c.Redis("in", server.address, "in") >> sw.Count("all")).start()
-        await until(run, lambda: run["all"].count == 1)
+        await until(lambda: run["all"].count == 1, during=run)
         server.client.mset({str(n): "x" * 1024 for n in range(100)})
         server.client.save()
         await asyncio.to_thread(server.restart)
         server.add("in", numbers(1))
-        await until(run, lambda: run["all"].count == 2)
+        await until(lambda: run["all"].count == 2, during=run)
         await run.drain()
         assert server.client.info("errorstats")["errorstat_LOADING"]
 
@@ -298,13 +300,13 @@ def test_a_full_server_is_read_and_its_gaps_are_still_found():
     async def main(full):
         source = c.Redis("in", full.address, ["clicks", "later"], wait_for_streams=True, on_gap="continue")
         run = sw.Graph("g", source >> sw.Collect("all")).start()
-        await until(run, lambda: len(run["all"].items) == 3000)
+        await until(lambda: len(run["all"].items) == 3000, during=run)
         assert texts(run, "source.waiting") == []
         full.client.delete("clicks")
-        await until(run, lambda: texts(run, "source.gap"))
+        await until(lambda: texts(run, "source.gap"), during=run)
         full.client.config_set("maxmemory", 0)
         full.add("later", numbers(3000, 3001))
-        await until(run, lambda: run["all"].items == numbers(3001))
+        await until(lambda: run["all"].items == numbers(3001), during=run)
         await run.stop()
 
     with RedisProcess(durable=False) as full:

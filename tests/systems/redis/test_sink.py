@@ -14,7 +14,7 @@ from streamweave_lab.errors import RunFailedError, ServerError
 from tests.systems.failover import rows_sent_across_a_failover
 from tests.systems.redis.runs import numbers, texts, write
 from tests.systems.servers.redis import RedisProcess
-from tests.systems.shared.board import until
+from tests.waiting import until
 
 
 def store(address, stream, first, end):
@@ -105,21 +105,22 @@ def test_rows_that_the_server_has_lost_fail_the_run_and_on_gap_continues_it(tmp_
 
     async def add(run, n):
         await run["in"].put({"n": str(n)})
-        await until(run, lambda: run["in"].position > n)
+        await until(lambda: run["in"].position > n, during=run)
         await run.checkpoint()
 
     async def main():
         run = start()
         await add(run, 0)
-        await until(run, lambda: server.read("out") == numbers(1))
+        await until(lambda: server.read("out") == numbers(1), during=run)
         server.client.save()
         await add(run, 1)
-        await until(run, lambda: not run["out"]._driver.unwritten)
+        await until(lambda: not run["out"]._driver.unwritten, during=run)
         server.restart()
         await run["in"].put({"n": "2"})
         with pytest.raises(RunFailedError, match=r"has lost data: it had confirmed 2 rows.*now counts 1"):
             await run.done()
-        await until(run := start(on_gap="continue"), lambda: texts(run, "sink.gap"))
+        run = start(on_gap="continue")
+        await until(lambda: texts(run, "sink.gap"), during=run)
         await run.drain()
         assert server.read("out") == [{"n": "0"}, {"n": "2"}]
 
@@ -137,7 +138,7 @@ def test_a_replica_or_a_full_server_makes_the_run_wait(said):
     async def main():
         server.client.execute_command(*trouble.split())
         run = sw.Graph("wait", sw.Replay("in", numbers(5)) >> c.RedisStream("out", server.address, "out")).start()
-        await until(run, lambda: said in str(run.status().reasons))
+        await until(lambda: said in str(run.status().reasons), during=run)
         server.client.execute_command(*cure.split())
         await run.done()
         assert server.read("out") == numbers(5)

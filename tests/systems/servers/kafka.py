@@ -13,13 +13,15 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterable, Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, Self
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic, OffsetSpec
 from ephemeral_port_reserve import reserve
+
+from tests.waiting import wait_until
 
 POM = Path(__file__).with_name("kafka.pom.xml")
 PATIENCE = 120.0
@@ -173,9 +175,10 @@ class KafkaBroker:
         return [json.loads(message.value() or b"null") for message in self.messages(topic)]
 
     def _wait_for(self, topic: str | None = None, partitions: int = 0) -> None:
-        admin, deadline = self.admin(), time.monotonic() + PATIENCE
-        while self.process is not None and self.process.poll() is None and time.monotonic() < deadline:
-            try:
+        admin = self.admin()
+
+        def is_ready() -> bool:
+            with suppress(KafkaException):  # it does not listen yet
                 cluster = admin.list_topics(topic, timeout=0.5)
                 leaders = [each.leader for found in cluster.topics.values() for each in found.partitions.values()]
                 if cluster.brokers and len(leaders) >= partitions and -1 not in leaders:
@@ -183,11 +186,10 @@ class KafkaBroker:
                     asked = {TopicPartition(topic, number): OffsetSpec.latest() for number in range(partitions)}
                     for answer in admin.list_offsets(asked).values() if asked else ():
                         answer.result(PATIENCE)
-                    return
-            except KafkaException:
-                pass  # It does not listen yet.
-            time.sleep(0.02)
-        raise RuntimeError(f"Kafka is not ready:\n{(self.folder / 'log').read_text()[-4000:]}")
+                    return True
+            return False
+
+        wait_until(is_ready, what="Kafka is ready", during=self.process, story=self._end_of_log)
 
     def _wait_for_groups(self) -> None:
         """Wait until the coordinator of consumer groups serves. All groups have the same one.
@@ -195,16 +197,21 @@ class KafkaBroker:
         Kafka makes the topic of offsets at the first request for a group, and names the coordinator before that has
         taken the topic over. A request in between gets NOT_COORDINATOR, and librdkafka soon gives up.
         """
-        deadline = time.monotonic() + PATIENCE
+
+        def serves() -> bool:
+            try:
+                consumer.committed([TopicPartition("any", 0)], PATIENCE)
+            except KafkaException as error:
+                if "COORDINATOR" not in error.args[0].name():
+                    raise
+                return False
+            return True
+
         with closing(Consumer(self.settings(group_id="tests", enable_auto_commit=False))) as consumer:
-            while time.monotonic() < deadline:
-                try:
-                    consumer.committed([TopicPartition("any", 0)], PATIENCE)
-                    return
-                except KafkaException as error:
-                    if "COORDINATOR" not in error.args[0].name():
-                        raise
-        raise RuntimeError(f"Kafka serves no groups:\n{(self.folder / 'log').read_text()[-4000:]}")
+            wait_until(serves, what="Kafka serves groups", during=self.process, story=self._end_of_log)
+
+    def _end_of_log(self) -> str:
+        return (self.folder / "log").read_text()[-4000:]
 
     def _java(self, *arguments: str) -> list[str]:
         flags = FAST_JVM if self._fast else CHEAP_JVM

@@ -5,7 +5,6 @@ import os
 import shutil
 import signal
 import subprocess
-import time
 from contextlib import contextmanager, suppress
 
 from ephemeral_port_reserve import reserve
@@ -14,15 +13,9 @@ from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
 from tests.systems.servers.process import ServerProcess
+from tests.waiting import wait_until
 
 PATIENCE = 30
-
-
-def wait_until(condition, what):
-    deadline = time.monotonic() + PATIENCE
-    while not condition():
-        assert time.monotonic() < deadline, f"{what} has not happened within {PATIENCE} s"
-        time.sleep(0.01)
 
 
 class Mosquitto(ServerProcess):
@@ -80,7 +73,7 @@ class Mosquitto(ServerProcess):
 
     def wait_for_subscriber(self, topic, count=1):
         """Wait until there have been so many subscriptions. Messages from before the first reach nobody."""
-        wait_until(lambda: len(self.subscribers(topic)) >= count, f"a subscription to {topic}")
+        wait_until(lambda: len(self.subscribers(topic)) >= count)
 
     @contextmanager
     def client(self, client_id="", *, clean_start=True, **properties):
@@ -95,7 +88,7 @@ class Mosquitto(ServerProcess):
         client.connect("127.0.0.1", self.port, clean_start=clean_start, properties=wishes)
         client.loop_start()
         try:
-            wait_until(client.user_data_get, "the connection")
+            wait_until(client.user_data_get, what="the client is connected")
             yield client
         finally:
             client.disconnect()
@@ -119,7 +112,7 @@ class Mosquitto(ServerProcess):
             client.on_message = lambda _, __, message: heard.append(message)
             client.on_subscribe = lambda *_: granted.append(True)
             client.subscribe(topic, qos=1)
-            wait_until(lambda: granted, "the subscription")
+            wait_until(lambda: granted, what="the subscription is granted")
             yield heard
             with suppress(OSError):
                 client.unsubscribe(topic)

@@ -6,10 +6,11 @@ import socket
 import subprocess
 import tempfile
 from pathlib import Path
-from time import monotonic, sleep
 from typing import Self
 
 from ephemeral_port_reserve import reserve
+
+from tests.waiting import wait_until
 
 
 class ServerProcess:
@@ -45,11 +46,8 @@ class ServerProcess:
         """Start the server, and return when it answers."""
         with (self.folder / "log").open("ab") as log:
             self.process = subprocess.Popen(self.command(), stdout=log, stderr=log, cwd=self.folder)
-        deadline = monotonic() + self.patience
-        while not self.answers():
-            if self.process.poll() is not None or monotonic() > deadline:
-                raise RuntimeError(f"the server does not answer:\n{(self.folder / 'log').read_text()[-4000:]}")
-            sleep(0.02)
+        log = self.folder / "log"
+        wait_until(self.answers, during=self.process, story=lambda: log.read_text()[-4000:], seconds=self.patience)
 
     def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
         """End the server, if it runs. SIGKILL is a crash."""

@@ -9,13 +9,14 @@ import shutil
 import subprocess
 import sys
 from collections import Counter
+from functools import partial
 from pathlib import Path
-from time import monotonic, sleep
 
 import nbformat
 import pytest
 
 from tests.systems.services.guest import PYTHON, USER, Guest, compiled, wheels
+from tests.waiting import wait_until
 
 pytestmark = [
     pytest.mark.long,
@@ -112,11 +113,7 @@ def refusal(guest, script):
     return done.stderr
 
 
-def until(look, expected):
-    deadline = monotonic() + 300
-    while (seen := look()) != expected and monotonic() < deadline:
-        sleep(1)
-    assert seen == expected
+wait_for_guest = partial(wait_until, seconds=300, every=1)
 
 
 class Sales:
@@ -141,7 +138,7 @@ class Sales:
             lines = self._guest.attempt(f"cat {self._results}", user=reader).stdout.split("\n")[:-1]
             return [json.loads(line)["total"] for line in lines]
 
-        until(written, list(totals.values())[:-1])
+        wait_for_guest(written, lambda seen: seen == list(totals.values())[:-1])
 
 
 class Shop:
@@ -178,7 +175,7 @@ class Shop:
     def works(self):
         self.sell()
         self.sales.check()
-        until(lambda: self.redis("xlen copies"), str(len(self.sales.amounts)))
+        wait_for_guest(lambda: self.redis("xlen copies") == str(len(self.sales.amounts)))
 
     def set_price(self, price):
         self.guest.write(f"{self.etc}/config.toml", f"schema_version = 1\nprice = {price}\n")
@@ -215,7 +212,7 @@ class Shop:
     def reloads_only_a_valid_file(self):
         self.set_price(0)
         refusal(self.guest, "sudo systemctl reload users")
-        until(lambda: "config.rejected" in self.guest.run("journalctl -u users -p warning"), True)
+        wait_for_guest(lambda: "config.rejected" in self.guest.run("journalctl -u users -p warning"))
         assert "run.started" not in self.guest.run("journalctl -u users -p warning")
         self.works()
         self.price = 3
@@ -246,7 +243,7 @@ class Shop:
         version = int(re.search(r"configuration version (\d+)", self.show("StatusText"))[1])
         self.guest.run("systemctl stop broker")
         self.sell()
-        until(lambda: "not ready" in self.show("StatusText"), True)
+        wait_for_guest(lambda: "not ready" in self.show("StatusText"))
         self.sales.check()
         self.price = 4
         self.set_price(4)
@@ -255,7 +252,7 @@ class Shop:
         refusal(self.guest, "sudo systemctl reload users")
         self.set_price(4)
         self.start_redis()
-        until(lambda: f"configuration version {version + 1}" in self.show("StatusText"), True)
+        wait_for_guest(lambda: f"configuration version {version + 1}" in self.show("StatusText"))
         self.works()
 
     def is_upgraded_and_keeps_the_edited_configuration(self):
@@ -269,7 +266,7 @@ class Shop:
 
     def survives_a_kill(self):
         self.guest.run("systemctl kill -s KILL users")
-        until(lambda: (self.show("NRestarts"), self.show("ActiveState")), ("1", "active"))
+        wait_for_guest(lambda: (self.show("NRestarts"), self.show("ActiveState")) == ("1", "active"))
         self.works()
 
     def is_left_alone_if_pip_fails(self):
@@ -324,7 +321,7 @@ def test_the_example_of_the_readme_is_installed_and_runs_to_its_end(guest, tmp_p
     install = ship(guest, tmp_path / "sensors", example, "--port 9465")
     for _ in range(2):
         guest.run(install, user=USER)
-        until(lambda: guest.run("systemctl show -P ActiveState sensors"), "inactive\n")  # not "failed"
+        wait_for_guest(lambda: guest.run("systemctl show -P ActiveState sensors") == "inactive\n")  # not "failed"
 
 
 @pytest.fixture(scope="module")
@@ -383,7 +380,7 @@ def test_a_library_can_keep_a_cache_in_the_home_folder(guest, by_hand, inputs, t
     install = lab(tmp_path, deploy, HOME=HOME)
     guest.copy(tmp_path / "model", into=HOME, user=USER)
     guest.run(install, user=USER)
-    until(lambda: guest.run("find /var/cache/streamweave/model/ -type f -name small -printf %f"), "small")
+    wait_for_guest(lambda: guest.run("find /var/cache/streamweave/model/ -type f -name small -printf %f") == "small")
 
 
 def test_a_module_follows_a_temporary_file_and_takes_nothing_of_another_unit(guest, by_hand, tmp_path):

@@ -1,6 +1,5 @@
 """A live system in memory, with a source and a sink that have nothing but what the base classes give them."""
 
-import asyncio
 import threading
 
 import streamweave_lab as sw
@@ -9,6 +8,7 @@ from streamweave_lab.connector_base.server import Server
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.messages.source import MessageSource
+from tests import waiting
 
 
 class Board:
@@ -114,7 +114,5 @@ def numbers(count):
 
 
 async def until(run, condition):
-    async with asyncio.timeout(30):
-        while not condition():
-            assert not run.settled, run.status().reasons
-            await asyncio.sleep(0.02)
+    """Only for `tests/promises/`. Other tests call `waiting.until` themselves."""
+    await waiting.until(condition, during=run)

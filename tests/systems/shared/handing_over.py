@@ -3,7 +3,7 @@
 import asyncio
 
 import streamweave_lab as sw
-from tests.systems.shared.board import until
+from tests.waiting import until
 
 
 def copy_with_hand_overs(name, source, sink, items):
@@ -20,7 +20,7 @@ def copy_with_hand_overs(name, source, sink, items):
             graph = sw.Graph(name, (source() >> slow).capacity(5) >> sink(), slow >> sw.Count("count"))
             runs.append(run := graph.start(resume=True))
             await run.started()
-            await until(run, lambda run=run, part=part: run["count"].count >= items * part // 4)
+            await until(lambda run=run, part=part: run["count"].count >= items * part // 4, during=run)
         await run.drain()
         return [event for run in runs for event in run.events]
 

@@ -5,7 +5,6 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
-from time import monotonic, sleep
 
 import pytest
 from click.testing import CliRunner
@@ -13,6 +12,7 @@ from click.testing import CliRunner
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import main
 from tests.systems.servers.redis import RedisProcess
+from tests.waiting import wait_until
 
 SHOP = """
 import streamweave_lab as sw
@@ -95,9 +95,9 @@ def test_a_restart_in_the_middle_of_a_window_leaves_it_whole(shop):
         for first, end in ((0, 90), (90, 181)):
             redis.add("clicks", [{"data": json.dumps({"at": second})} for second in range(first, end)])
             with subprocess.Popen([*command, "--checkpoint", "state", "--on-term", "suspend"]) as service:
-                deadline = monotonic() + 60
-                while len(redis.read("seen")) < end and service.poll() is None and monotonic() < deadline:
-                    sleep(0.05)
-                service.send_signal(signal.SIGTERM)
+                try:
+                    wait_until(lambda end=end: len(redis.read("seen")) >= end, during=service, every=0.05)
+                finally:
+                    service.send_signal(signal.SIGTERM)
             assert service.returncode == 0
         assert [json.loads(each["data"])["value"] for each in redis.read("totals")] == [60, 60, 60]

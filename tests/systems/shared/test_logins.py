@@ -18,7 +18,7 @@ from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.connectors.web.push.socket_client import connected
 from streamweave_lab.errors import RunFailedError, ServerError
 from streamweave_lab.ops.logs.records import message
-from tests.systems.mqtt.runs import events, failure, got, running, until
+from tests.systems.mqtt.runs import events, failure, got, running, wait_in
 from tests.systems.servers.mosquitto import Mosquitto
 from tests.systems.servers.redis import RedisProcess
 from tests.systems.servers.web import Reply, in_turn
@@ -63,7 +63,7 @@ def test_events_and_posts_wait_for_the_server_of_their_token(serve):
     site = serve(in_turn(Reply(b"retry: 60000\ndata: 1\n\n", headers={"Content-Type": "text/event-stream"}), b""))
     server = c.WebServer(address=site.address, token=lambda: httpx.get(tokens.address).raise_for_status().text)
     with running(sw.Graph("g", c.SSE("in", server) >> c.HTTPEndpoint("out", server))) as run:
-        until(run, lambda: len(site.requests) == 2)
+        wait_in(run, lambda: len(site.requests) == 2)
     assert [each.headers["Authorization"] for each in site.requests] == ["Bearer one", "Bearer two"]
     assert "the function for token has raised HTTPStatusError 503" in events(run, "source.waiting")[0]
 
@@ -136,9 +136,9 @@ def test_redis_gets_the_new_password_and_a_resume_takes_another_function(tmp_pat
             graph = sw.Graph("g", source >> c.RedisStream("out", server, "out"))
             starting = {"store": store, "resume": first > 1, "checkpoint_every": 0.1, **options}
             with running(graph, Shop(redis=server), ends_by="suspend", **starting) as run:
-                until(run, lambda first=first: len(redis.read("out")) == first)
+                wait_in(run, lambda first=first: len(redis.read("out")) == first)
                 rotate_and_add(first + 1)
-                until(run, lambda first=first: len(redis.read("out")) == first + 1)
+                wait_in(run, lambda first=first: len(redis.read("out")) == first + 1)
                 assert "hush" not in str(run.status())
                 assert not events(run, "config.differs")
         assert [each["n"] for each in redis.read("out")] == list("1234")
@@ -181,15 +181,15 @@ def test_a_table_and_a_store_of_postgres_wait_for_the_new_password(postgres, tmp
     with psycopg.connect(postgres, autocommit=True) as db:
         db.execute(f"CREATE ROLE {role} SUPERUSER LOGIN PASSWORD 'old'; CREATE TABLE copies (n bigint)")
         with running(graph, store=sw.PostgresStore(url, password=password), checkpoint_every=0.2, **options) as run:
-            until(run, lambda: rows() == [1])
+            wait_in(run, lambda: rows() == [1])
             file.write_text("")
             db.execute(f"ALTER ROLE {role} PASSWORD 'new'")
             db.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = %s", [role])
             with lines.open("a") as more:
                 more.write('{"n": 2}\n')
-            until(run, lambda: "the function for password" in str(run.status()))
+            wait_in(run, lambda: "the function for password" in str(run.status()))
             file.write_text("new")
-            until(run, lambda: rows() == [1, 2])
+            wait_in(run, lambda: rows() == [1, 2])
 
 
 @pytest.mark.parametrize(

@@ -13,8 +13,9 @@ from confluent_kafka.schema_registry.error import SchemaRegistryError
 import streamweave_lab as sw
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.state import outages
-from tests.systems.shared.board import Board, FromBoard, ToBoard, numbers, until
+from tests.systems.shared.board import Board, FromBoard, ToBoard, numbers
 from tests.systems.shared.test_formats import read, write
+from tests.waiting import until
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*(waits|continues):RuntimeWarning")
 
@@ -97,11 +98,11 @@ def test_a_source_stays_not_ready_although_its_own_server_answers():
 
     async def main():
         run = sw.Graph("g", (source := FromBoard(board, format=registry)) >> sw.Collect("all")).start()
-        await until(run, lambda: "format= cannot reach its server" in str(run.status().reasons))
+        await until(lambda: "format= cannot reach its server" in str(run.status().reasons), during=run)
         run[source.name]._take_totals({})
         assert not run.status().ready
         registry.errors.clear()
-        await until(run, lambda: run["all"].items == [0, 1, 2] and run.status().ready)
+        await until(lambda: run["all"].items == [0, 1, 2] and run.status().ready, during=run)
         await run.stop()
         return sorted(each.event for each in run.events if each.event.startswith("source."))
 
@@ -136,12 +137,12 @@ def test_no_checkpoint_passes_the_items_that_a_sink_holds(kind, tmp_path):
 
     async def main():
         run = graph.start(store=store, checkpoint_every=0.01)
-        await until(run, lambda: len(registry.errors) < 9_990)
+        await until(lambda: len(registry.errors) < 9_990, during=run)
         assert "out waits: the function in format=" in str(run.status().reasons)
         await run.stop()
         registry.errors.clear()
         run = graph.start(store=store, resume=True)
-        await until(run, lambda: set(board.written) == set(numbers(3)))
+        await until(lambda: set(board.written) == set(numbers(3)), during=run)
         await run.stop()
 
     asyncio.run(main())

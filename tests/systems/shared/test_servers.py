@@ -13,7 +13,8 @@ from streamweave_lab.errors import AwayError, ConfigError, GraphError, RunFailed
 from streamweave_lab.state.outages import Outage
 from streamweave_lab.status.health import ready
 from streamweave_lab.testing.loop import run_virtual
-from tests.systems.shared.board import Board, FromBoard, ToBoard, numbers, until
+from tests.systems.shared.board import Board, FromBoard, ToBoard, numbers
+from tests.waiting import until
 
 
 class Shop(sw.Config):
@@ -114,16 +115,16 @@ def test_a_paused_run_knows_its_backlog_and_notices_that_its_server_goes_and_com
     async def main():
         board = Board(numbers(10), ends=False)
         run = sw.Graph("g", FromBoard(board) >> sw.Collect("all")).start()
-        await until(run, lambda: len(run["all"].items) == 10)
+        await until(lambda: len(run["all"].items) == 10, during=run)
         await run.pause()
         board.log |= dict(enumerate(numbers(25)))
-        await until(run, lambda: run.status().node("in").backlog == 15)
+        await until(lambda: run.status().node("in").backlog == 15, during=run)
         board.error = AwayError("nobody answers")
-        await until(run, lambda: "in waits: nobody answers" in run.status().reasons)
+        await until(lambda: "in waits: nobody answers" in run.status().reasons, during=run)
         board.error = None
-        await until(run, lambda: "source.continued" in [each.event for each in run.events])
+        await until(lambda: "source.continued" in [each.event for each in run.events], during=run)
         await run.resume()
-        await until(run, lambda: len(run["all"].items) >= 25)
+        await until(lambda: len(run["all"].items) >= 25, during=run)
         await run.drain()
         assert run["all"].items == list(range(25))
 
@@ -136,10 +137,10 @@ def test_a_server_that_says_nothing_makes_the_run_not_ready_and_does_not_hold_up
     async def main():
         board = Board(numbers(3), ends=False)
         run = sw.Graph("g", FromBoard(board) >> sw.Count("n")).start()
-        await until(run, lambda: run["n"].count == 3)
+        await until(lambda: run["n"].count == 3, during=run)
         board.is_free.clear()
         try:
-            await until(run, lambda: "has not answered" in " ".join(run.status().reasons))
+            await until(lambda: "has not answered" in " ".join(run.status().reasons), during=run)
             assert (await run.drain()).complete
         finally:
             board.is_free.set()
@@ -153,7 +154,7 @@ def test_a_server_that_says_nothing_does_not_hold_up_a_suspend(monkeypatch, tmp_
     async def main():
         board = Board(numbers(3), ends=False)
         run = sw.Graph("g", FromBoard(board) >> sw.Count("n")).start(store=sw.FolderStore(tmp_path))
-        await until(run, lambda: run["n"].count == 3)
+        await until(lambda: run["n"].count == 3, during=run)
         board.is_free.clear()
         try:
             assert (await run.suspend(timeout=8)).committed
@@ -170,13 +171,13 @@ def test_a_checkpoint_waits_for_the_rows_of_an_at_least_once_sink_and_they_do_no
         await run.checkpoint()
         before = run.status().checkpoint.committed
         await run["in"].put(1)
-        await until(run, lambda: board.written == [b"1"])
+        await until(lambda: board.written == [b"1"], during=run)
         assert run.status().checkpoint.committed == before
         board.error = AwayError("nobody answers")
         await run["in"].put(2)
-        await until(run, lambda: run.status().node("out").held)
+        await until(lambda: run.status().node("out").held, during=run)
         checkpoint, calls = asyncio.ensure_future(run.checkpoint()), board.calls
-        await until(run, lambda: board.calls > calls + 4)
+        await until(lambda: board.calls > calls + 4, during=run)
         assert not checkpoint.done()
         board.error = None
         assert (await checkpoint).committed

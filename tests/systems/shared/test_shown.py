@@ -6,8 +6,8 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
-from streamweave_lab.runbooks.waiting import wait_until
 from tests.systems.servers.redis import RedisProcess
+from tests.waiting import until
 
 
 async def slow(item):
@@ -24,12 +24,6 @@ def test_the_status_has_the_lag_and_says_which_servers_are_away(how, tmp_path):
         graph = sw.Graph("g", clicks >> sw.MapAsync("slow", slow, concurrency=1) >> copies)
         run = graph.start(store=sw.SqliteStore(tmp_path / "state.db"), **how)
 
-        async def until(what, condition):
-            async def look():
-                return condition(status := run.status()) and status
-
-            return await wait_until(what, look)
-
         def reachable(status):
             return [node.server and node.server.is_reachable for node in (status.node("clicks"), status.node("copies"))]
 
@@ -38,16 +32,16 @@ def test_the_status_has_the_lag_and_says_which_servers_are_away(how, tmp_path):
             return splits and [lag.name for lag in splits.lags if lag.items and lag.seconds] == ["a", "b"]
 
         try:
-            status = await until("both are behind", lambda status: has_lags(status) and all(reachable(status)))
+            status = await until(run.status, lambda status: has_lags(status) and all(reachable(status)))
             assert status.node("copies").delivery.guarantee == "effectively once"
             source.stop()
             sink.stop()
-            status = await until("both wait", lambda status: len(status.reasons) > 1)
+            status = await until(run.status, lambda status: len(status.reasons) > 1)
             assert (status.ready, reachable(status)) == (False, [False, False])
             assert all(f"{name} waits: " in " ".join(status.reasons) for name in ("clicks", "copies"))
             source.start()
             sink.start()
-            await until("both are back", lambda status: status.ready and all(reachable(status)))
+            await until(run.status, lambda status: status.ready and all(reachable(status)))
         finally:
             await run.stop()
 

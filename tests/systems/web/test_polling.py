@@ -17,7 +17,7 @@ from streamweave_lab.connectors.web.polling.cursor import NewRows
 from streamweave_lab.errors import GraphError, RunFailedError
 from streamweave_lab.graph.items import iterators
 from tests.systems.servers.web import HANG_UP, Reply, in_turn
-from tests.systems.shared.board import until
+from tests.waiting import until
 
 KEY = "a-secret-of-a-test"
 SINCE = {"cursor": "at", "params": lambda cursor: {"since": cursor}, "every": 0.01}
@@ -63,7 +63,7 @@ async def two_more_polls(run, site):
         return sum("page" not in each.query for each in site.requests)
 
     before = polls()
-    await until(run, lambda: polls() > before + 2 and not run.status().node("api").backlog)
+    await until(lambda: polls() > before + 2 and not run.status().node("api").backlog, during=run)
 
 
 def test_one_line_follows_the_links_and_then_waits(serve):
@@ -71,7 +71,7 @@ def test_one_line_follows_the_links_and_then_waits(serve):
 
     async def main():
         run = (graph := graph_of(c.HTTP("api", site.address))).start()
-        await until(run, lambda: len(ids(run)) == 8)
+        await until(lambda: len(ids(run)) == 8, during=run)
         await run.drain()
         assert (run["rows"].items, len(site.requests), graph["api"].guarantee) == (table.rows, 3, "at most once")
         assert graph["api"]._seconds_between_turns() == 60
@@ -275,7 +275,7 @@ def test_descending_pages_lose_no_row_when_the_run_ends_between_them(serve, tmp_
 
     async def main():
         run = graph.start(store=sw.FolderStore(tmp_path))
-        await until(run, lambda: ids(run) and len(site.requests) > 3)
+        await until(lambda: ids(run) and len(site.requests) > 3, during=run)
         assert (await run.checkpoint()).committed
         await run.stop()
         table.trouble.clear()
@@ -300,7 +300,7 @@ def test_a_slow_step_holds_up_the_pages_and_a_suspend_inside_one_loses_nothing(s
 
     async def main():
         run = graph(sw.MapAsync("step", slow, concurrency=1)).start(store=sw.FolderStore(tmp_path))
-        await until(run, lambda: ids(run))
+        await until(lambda: ids(run), during=run)
         await run.suspend()
         assert len(site.requests) <= 4
         delays.clear()
@@ -325,7 +325,7 @@ def test_an_outage_is_shown_and_the_poll_goes_on_at_its_page(serve, caplog):
             ("429", lambda: table.trouble.pop(1)),
             ("was lost", table.trouble.clear),
         ):
-            await until(run, lambda reason=reason: reason in str(run.status().reasons))
+            await until(lambda reason=reason: reason in str(run.status().reasons), during=run)
             assert not run.status().ready
             assert KEY not in f"{run.status()!r} {run!r} {run.events} {run.graph['api']!r}"
             cure()
@@ -342,7 +342,7 @@ def test_a_server_that_asks_for_a_long_wait_is_left_alone_and_the_run_still_ends
 
     async def main():
         run = graph_of(c.HTTP("api", site.address, every=0.01)).start()
-        await until(run, lambda: "very long wait" in str(run.status().reasons))
+        await until(lambda: "very long wait" in str(run.status().reasons), during=run)
         await asyncio.sleep(0.1)
         await asyncio.wait_for(run.drain(), 60)
 
@@ -360,7 +360,7 @@ def test_the_next_poll_has_a_new_token_and_a_wrong_one_fails_at_once(serve):
     async def main():
         source = c.HTTP("api", lambda shop: shop.api, config=Shop, every=0.01)
         run = graph_of(source).start(config=Shop(api={"address": site.address, "token": KEY}))
-        await until(run, lambda: run["rows"].items)
+        await until(lambda: run["rows"].items, during=run)
         await run.configure(**{"api.token": "a-wrong-one"})
         with pytest.raises(RunFailedError, match="401 Unauthorized; check the token"):
             await asyncio.wait_for(run.done(), 60)

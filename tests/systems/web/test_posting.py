@@ -14,9 +14,9 @@ from streamweave_lab import connectors as c
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connectors.web.posting import destination
 from streamweave_lab.errors import AwayError, GraphError, RunFailedError, ServerError
-from tests.connectors.files.test_on_real_workers import until
 from tests.systems.servers.web import HANG_UP, Reply, in_turn
 from tests.systems.web.test_polling import KEY, SINCE, Table
+from tests.waiting import until
 
 
 class Inbox:
@@ -150,9 +150,9 @@ def test_an_outage_holds_up_the_run_and_a_resume_loses_nothing(serve, tmp_path):
 
     async def main():
         run = graph.start(store=sw.FolderStore(tmp_path))
-        await until(run, lambda: "no connection" in str(run.status().reasons))
+        await until(lambda: "no connection" in str(run.status().reasons), during=run)
         site.start()
-        await until(run, lambda: "503" in str(run.status().reasons))
+        await until(lambda: "503" in str(run.status().reasons), during=run)
         assert not run.status().ready
         await run.stop()
         inbox.refuse = lambda _: None
@@ -178,15 +178,15 @@ def test_no_row_is_lost_between_two_apis_while_workers_are_killed(serve, tmp_pat
         run = graph.start(workers=2, shards=2, store=sw.SqliteStore(tmp_path / "state.db"))
         try:
             for turn in range(1, 5):
-                await until(run, lambda: [each.state for each in run.status().shards] == ["running"] * 2)
+                await until(lambda: [each.state for each in run.status().shards] == ["running"] * 2, during=run)
                 before, victim = len(inbox.rows), run.status().shards[turn % 2]
                 table.rows = Table(301 * turn).rows
-                await until(run, lambda before=before: len(inbox.rows) > before)
+                await until(lambda before=before: len(inbox.rows) > before, during=run)
                 os.kill(int(victim.worker.rpartition(":")[2]), signal.SIGKILL)
                 await until(
-                    run, lambda victim=victim: victim.worker not in [each.worker for each in run.status().shards]
+                    lambda victim=victim: victim.worker not in [each.worker for each in run.status().shards], during=run
                 )
-            await until(run, lambda: {row["id"] for row in inbox.rows} == set(range(1204)))
+            await until(lambda: {row["id"] for row in inbox.rows} == set(range(1204)), during=run)
             assert KEY not in repr(run.status())
         finally:
             await run.stop()

@@ -15,8 +15,8 @@ from streamweave_lab.examples import LiveFeed
 from streamweave_lab.state import outages
 from tests.http.server.test_access import certificate  # noqa: F401 - a fixture
 from tests.systems.servers.web import Reply, in_turn
-from tests.systems.shared.board import until
 from tests.systems.web.pushed import KEY, all_that_shows, graph_of, running, said, slow
+from tests.waiting import until
 
 pytestmark = [
     pytest.mark.systems,
@@ -140,10 +140,12 @@ def test_a_feed_that_is_away_at_the_start_and_later_makes_the_run_not_ready_and_
         feed.stop()
         async with running(graph_of(c.SSE("in", f"{feed.url}?key={KEY}", time="at"))) as run:
             for _ in range(2):
-                await until(run, lambda: "there is no connection to http://127.0.0.1" in str(run.status().reasons))
+                await until(
+                    lambda: "there is no connection to http://127.0.0.1" in str(run.status().reasons), during=run
+                )
                 assert not run.status().ready
                 feed.start()
-                await until(run, lambda: run.status().ready and len(run["all"].items) > feed.made - 100)
+                await until(lambda: run.status().ready and len(run["all"].items) > feed.made - 100, during=run)
                 feed.stop()
             assert numbers_in(run) == list(range(1, len(run["all"].items) + 1))
             assert (said(run), KEY in all_that_shows(run)) == ([], False)
@@ -164,12 +166,12 @@ def test_behind_a_slow_step_the_buffer_is_bounded_and_a_resume_continues_with_th
 
     async def main(feed):
         async with running(graph_of(c.SSE("in", feed.url), slow(0.01)), store=store) as run:
-            await until(run, lambda: len(run["all"].items) > 10 and run["in"].backlog > 1000)
+            await until(lambda: len(run["all"].items) > 10 and run["in"].backlog > 1000, during=run)
             assert run["in"].backlog < 8000
             await run.suspend()
         assert len(run["all"].items) < 1000
         async with running(graph_of(c.SSE("in", feed.url), slow(0)), store=store, resume=True) as run:
-            await until(run, lambda: len(run["all"].items) > 2000)
+            await until(lambda: len(run["all"].items) > 2000, during=run)
         assert (numbers_in(run)[:2000], said(run), said(run, "source.not_replayed")) == (list(range(1, 2001)), [], [])
 
     with LiveFeed(1, clock=clock) as feed:

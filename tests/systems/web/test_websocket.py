@@ -24,8 +24,8 @@ from streamweave_lab.errors import AwayError, GraphError, RunFailedError, Server
 from streamweave_lab.state import outages
 from tests.http.server.test_access import certificate  # noqa: F401 - a fixture
 from tests.systems.servers.web import Reply, in_turn
-from tests.systems.shared.board import until
 from tests.systems.web.pushed import KEY, all_that_shows, graph_of, running, said, slow
+from tests.waiting import until, wait_until
 
 pytestmark = [
     pytest.mark.systems,
@@ -83,7 +83,7 @@ def sending(*messages):
 def read(source, enough, **options):
     async def main():
         async with running(graph_of(source), **options) as run:
-            await until(run, lambda: len(run["all"].items) >= enough)
+            await until(lambda: len(run["all"].items) >= enough, during=run)
         return run
 
     return asyncio.run(main())
@@ -121,10 +121,10 @@ def test_a_server_that_is_away_makes_the_run_not_ready_and_then_gets_the_secret_
         server.stop()
         async with running(graph_of(source), config=Exchange(address=server.address)) as run:
             for times in (1, 2):
-                await until(run, lambda: "there is no connection to ws://127.0.0.1" in str(run.status().reasons))
+                await until(lambda: "there is no connection to ws://127.0.0.1" in str(run.status().reasons), during=run)
                 server.start()
-                await until(run, lambda n=times: len(run["all"].items) == n == len(server.heard) / 2)
-                await until(run, lambda: run.status().ready)
+                await until(lambda n=times: len(run["all"].items) == n == len(server.heard) / 2, during=run)
+                await until(lambda: run.status().ready, during=run)
                 server.stop()
         return run
 
@@ -142,7 +142,7 @@ def test_a_goodbye_and_a_resume_are_gaps_too_and_on_gap_can_make_them_fail(socke
 
     async def main(**options):
         async with running(graph_of(c.WebSocket("in", server.address)), store=store, **options) as run:
-            await until(run, lambda: len(run["all"].items) == 1 + len(options))
+            await until(lambda: len(run["all"].items) == 1 + len(options), during=run)
             await run.suspend()
         return said(run)
 
@@ -241,11 +241,9 @@ def test_behind_a_slow_step_a_full_queue_is_reported_and_closes_with_a_proper_go
 
     async def main():
         async with running(graph_of(c.WebSocket("in", server.address), slow(0.02))) as run:
-            await until(run, lambda: said(run))
+            await until(lambda: said(run), during=run)
             await run.drain()
-        async with asyncio.timeout(30):
-            while not server.codes or any(each.name == "connection of in" for each in threading.enumerate()):  # noqa: ASYNC110 - threads
-                await asyncio.sleep(0.02)
+        await until(lambda: server.codes and all(each.name != "connection of in" for each in threading.enumerate()))
         return run
 
     run = asyncio.run(main())
@@ -272,12 +270,7 @@ def to_socket(items, server, **options):
 
 
 def heard(server, connections=1):
-    async def main():
-        async with asyncio.timeout(30):
-            while len(server.codes) < connections:  # noqa: ASYNC110 - the server has threads
-                await asyncio.sleep(0.01)
-
-    asyncio.run(main())
+    wait_until(lambda: len(server.codes) >= connections)
     return server.heard
 
 
@@ -301,7 +294,7 @@ def test_a_resume_after_a_crash_sends_nothing_twice(sockets, tmp_path):
     async def crash():
         path = sw.Replay("in", range(300), every=0.01) >> c.WebSocketOut("out", server.address)
         async with running(sw.Graph("g", path), store=store) as run:
-            await until(run, lambda: server.heard)
+            await until(lambda: server.heard, during=run)
 
     asyncio.run(crash())
     run = sw.Graph("g", to_socket(range(300), server.address)).run_to_end(store=store, resume=True)
@@ -316,12 +309,12 @@ def test_the_sink_waits_for_a_server_that_is_away_and_reports_the_break(sockets,
     async def main():
         path = sw.Replay("in", range(10**6), every=0.005) >> c.WebSocketOut("out", server.address)
         async with running(sw.Graph("g", path)) as run:
-            await until(run, lambda: server.heard)
+            await until(lambda: server.heard, during=run)
             server.stop()
-            await until(run, lambda: "there is no connection" in str(run.status().reasons))
+            await until(lambda: "there is no connection" in str(run.status().reasons), during=run)
             before = len(server.heard)
             server.start()
-            await until(run, lambda: len(server.heard) > before + 10 and run.status().ready)
+            await until(lambda: len(server.heard) > before + 10 and run.status().ready, during=run)
         return run
 
     assert ["may not have arrived" in each for each in said(asyncio.run(main()), "sink.gap")] == [True]
@@ -336,7 +329,7 @@ def test_the_warning_of_a_break_has_the_code_but_not_the_reason_which_may_quote_
     async def main():
         path = sw.Replay("in", range(10**6), every=0.005) >> c.WebSocketOut("out", server.address)
         async with running(sw.Graph("g", path)) as run:
-            await until(run, lambda: len(server.connections) == 2 and said(run, "sink.gap"))
+            await until(lambda: len(server.connections) == 2 and said(run, "sink.gap"), during=run)
         return run
 
     (warning,) = said(asyncio.run(main()), "sink.gap")
@@ -353,8 +346,7 @@ def test_source_and_sink_run_on_workers(sockets, tmp_path):
             "g", c.WebSocket("in", feed.address, send=[SecretStr(KEY)]) >> c.WebSocketOut("out", target.address)
         )
         async with running(graph, workers=2, store=sw.SqliteStore(tmp_path / "state.db")) as run, asyncio.timeout(120):
-            while len(target.heard) < 500:  # noqa: ASYNC110 - the server has threads
-                await asyncio.sleep(0.1)
+            await until(lambda: len(target.heard) >= 500, during=run)
             await run.drain()
 
     asyncio.run(main())

@@ -26,10 +26,10 @@ from streamweave_lab.connectors.files.read.records import reader as record_reade
 from streamweave_lab.state.codec import codec
 from streamweave_lab.testing.loop import run_virtual
 from tests.connectors.conftest import Polled
-from tests.connectors.files.test_on_real_workers import until
 from tests.connectors.folders import FORMATS, ids, json_lines, time_of
 from tests.connectors.following import append
 from tests.examples import examples
+from tests.waiting import until
 
 DIVISIONS = {
     "by month": lambda row, _: str(row["t"] // 40),
@@ -403,10 +403,10 @@ def test_on_a_worker_a_followed_folder_closes_windows_and_a_burst_of_files_is_no
         run = graph.start(workers=1, shards=6)
         try:
             await run.started()
-            await until(run, lambda: closed_until(run) == 90)
+            await until(lambda: closed_until(run) == 90, during=run)
             for number in range(1, 9):
                 FORMATS["jsonl"].put(tmp_path, number, [{"t": 100 * number + time, "id": 0} for time in range(100)])
-            await until(run, lambda: closed_until(run) == 890 and len(run["rows"].items) == 900)
+            await until(lambda: closed_until(run) == 890 and len(run["rows"].items) == 900, during=run)
             assert run["late"].items == []
         finally:
             await run.stop()

@@ -16,10 +16,11 @@ from streamweave_lab.connectors import ArrowFile, CSVFile, JSONLinesFile, Lines,
 from streamweave_lab.connectors.files.write import own_files
 from streamweave_lab.testing import Drive
 from tests.cluster.resuming.conftest import site  # noqa: F401 - a fixture
-from tests.cluster.resuming.words import ask, one_more, wait_until
+from tests.cluster.resuming.words import ask, one_more
 from tests.connectors.driven import kill
 from tests.connectors.files.write.test_starting_and_resuming_files import resumed, said, saved
 from tests.connectors.on_worker import OnWorker, numbered, through_failures
+from tests.waiting import wait_until
 
 KINDS = {
     ".jsonl": (JSONLinesFile, lambda file: map(json.loads, file.read_text().splitlines())),

@@ -18,8 +18,8 @@ from streamweave_lab import connectors as c
 from streamweave_lab.connectors.files.write.partitioned import destination, open_parts
 from streamweave_lab.errors import GraphError
 from streamweave_lab.testing import Drive
-from tests.connectors.files.test_on_real_workers import until
 from tests.connectors.on_worker import OnWorker
+from tests.waiting import until
 
 ODD = [
     None,
@@ -183,7 +183,7 @@ def test_a_live_run_finishes_a_day_and_its_successor_continues_the_next(tmp_path
             for n in numbers:
                 at = START + timedelta(hours=12 * n)
                 await queue.put({"n": n, "at": at, "day": at.date()})
-            await until(run, partial(has_written, numbers[-1] - 1))
+            await until(partial(has_written, numbers[-1] - 1), during=run)
         assert numbers_in(tmp_path) == {"2024-03-01.jsonl": [0, 1], "2024-03-02.jsonl": [2, 3]}
         await run.drain()
 

@@ -17,9 +17,10 @@ from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.testing import Drive
 from tests.connectors import on_worker
 from tests.connectors.driven import kill
-from tests.connectors.files.test_on_real_workers import Slow, cause, until
+from tests.connectors.files.test_on_real_workers import Slow, cause
 from tests.connectors.files.write.test_partitions import files_in
 from tests.connectors.files.write.test_starting_and_resuming_files import resumed, said, saved, sink
+from tests.waiting import until
 
 READERS = {".csv": pl.read_csv, ".parquet": pl.read_parquet, ".jsonl": pl.read_ndjson}
 every_layout = pytest.mark.parametrize(
@@ -188,7 +189,7 @@ def test_each_row_is_there_once_after_a_worker_was_killed(tmp_path):
         graph = sw.Graph("spread", source >> ParquetFile("out", tmp_path / "a", partition_by="k", max_seconds=0.5))
         run = graph.start(workers=2, shards=4, store=sw.SqliteStore(tmp_path / "state.db"))
         try:
-            await until(run, lambda: len([*tmp_path.glob("a/*/*")]) > 6)
+            await until(lambda: len([*tmp_path.glob("a/*/*")]) > 6, during=run)
             await cause(run, "kill", None)
         finally:
             source.hurry.touch()

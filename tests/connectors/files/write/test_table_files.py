@@ -19,9 +19,10 @@ from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.state.store import EncodedState
 from streamweave_lab.testing import Drive
 from tests.connectors.driven import kill
-from tests.connectors.files.test_on_real_workers import Slow, cause, until
+from tests.connectors.files.test_on_real_workers import Slow, cause
 from tests.connectors.on_worker import OnWorker, numbered, through_failures
 from tests.messages import wording
+from tests.waiting import until
 
 KINDS = {
     ".csv": (CSVFile, pd.read_csv),
@@ -224,7 +225,7 @@ def test_each_row_is_there_once_after_a_worker_was_killed(tmp_path, each_kind):
         graph = sw.Graph("spread", *(source >> sink for sink in sinks))
         run = graph.start(workers=2, shards=4, store=sw.SqliteStore(tmp_path / "state.db"))
         try:
-            await until(run, lambda: len(each_kind[0].paths()) > 6)
+            await until(lambda: len(each_kind[0].paths()) > 6, during=run)
             await cause(run, "kill", None)
         finally:
             source.hurry.touch()

@@ -12,7 +12,8 @@ import streamweave_lab as sw
 from streamweave_lab.engine.questions.late import LateQuestion
 from streamweave_lab.engine.questions.routing import ask_run
 from streamweave_lab.http.server.server import serve
-from tests.http.helpers import NO_TLS, TOKEN, until
+from tests.http.helpers import NO_TLS, TOKEN
+from tests.waiting import wait_until
 
 SENTENCE = (
     "3 of 1,000 items came too late for tens, which kept 99.7 %; "
@@ -121,8 +122,8 @@ def test_another_process_needs_the_token_and_gets_redacted_samples() -> None:
 
     run = graph_of(endless(), redact=only_times).start(host="thread")
     try:
-        until(lambda: run.status().node("aside").items_in["in"] == 3)  # items count before they are found late
-        until(lambda: run.lateness().items == 1000)
+        wait_until(lambda: run.status().node("aside").items_in["in"] == 3)  # items count before they are found late
+        wait_until(lambda: run.lateness().items == 1000)
         with (
             serve(run, token=TOKEN) as served,
             httpx.Client(base_url=served.url, verify=NO_TLS, timeout=60) as stranger,

@@ -13,6 +13,7 @@ from streamweave_lab.engine.core.event_time.silence import Silence
 from streamweave_lab.engine.queue import Queue
 from streamweave_lab.errors import GraphError
 from streamweave_lab.testing.loop import run_virtual
+from tests.waiting import until
 
 
 class Polled(sw.Source[float]):
@@ -129,13 +130,6 @@ def test_a_process_that_stood_still_has_not_heard_silence() -> None:
     assert Silence(2, now=0).count(now=1000, quiet_since=0) == 0
 
 
-async def first_result(run: Any) -> None:
-    for _ in range(3000):
-        await asyncio.sleep(0.01)
-        if run["all"].items:
-            return
-
-
 def test_the_last_window_of_a_queue_closes() -> None:
     queue: Queue[float] = Queue("s", time=float, ahead=60)
 
@@ -144,7 +138,7 @@ def test_the_last_window_of_a_queue_closes() -> None:
         run = sw.Graph("g", *wires(queue), queue.error >> sw.Count("bad")).start()
         await queue.put(1.7e12)
         await queue.put(109.9)
-        await first_result(run)
+        await until(lambda: run["all"].items, seconds=30)
         await queue.put(109.0)
         await run.drain()
         assert (run["all"].items, run["late"].items, run["bad"].count) == ([[109.9]], [109.0], 1)
@@ -158,7 +152,7 @@ def test_the_last_window_of_a_followed_file_closes(tmp_path: Path) -> None:
 
     async def main() -> None:
         run = tens(lines).start()
-        await first_result(run)
+        await until(lambda: run["all"].items, seconds=30)
         await run.stop()
         assert run["all"].items == [["109.9"]]
 

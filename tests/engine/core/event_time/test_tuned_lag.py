@@ -19,8 +19,8 @@ from streamweave_lab.config.model import NoSettings
 from streamweave_lab.engine.queue import Queue
 from streamweave_lab.status.lateness.figures import LateFigures, merged_figures
 from streamweave_lab.testing.loop import run_virtual
-from tests.http.helpers import until
 from tests.status.in_splits import Topic, append, folder
+from tests.waiting import until
 
 
 class Fed(sw.Source[float]):
@@ -118,9 +118,9 @@ def test_a_smaller_lag_closes_windows_behind_a_queue_that_waits_for_a_put() -> N
         queue.put_nowait(1)
         queue.put_nowait(25)
         run = tens(queue).start()
-        await asyncio.to_thread(until, lambda: frontier(run) == -35)
+        await until(lambda: frontier(run) == -35)
         await run.tune("rows", lag=0)
-        await asyncio.to_thread(until, lambda: [pane.start for pane in run["all"].items] == [0])
+        await until(lambda: [pane.start for pane in run["all"].items] == [0])
         await run.stop()
 
     asyncio.run(main())
@@ -180,8 +180,7 @@ def test_the_same_items_are_late_as_in_a_plain_loop_whatever_the_batches(
         run = graph(drawn := in_code).start(store=store)
         for position, lag in list(lags.items())[1:]:
             gate[0] = position
-            while run.status().node("rows").position != gate[0]:  # noqa: ASYNC110 - it has no event
-                await asyncio.sleep(0.1)
+            await until(lambda run=run: run.status().node("rows").position == gate[0], every=0.1)
             way = chance.choice(["tune", "tune", "resume", "tune and resume"])
             if "tune" in way or lag == drawn:  # a tuned lag lasts until the code has another one
                 await run.tune("rows", lag=lag)

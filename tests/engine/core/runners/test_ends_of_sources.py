@@ -7,6 +7,7 @@ import pytest
 
 from streamweave_lab import AsyncSource, Collect, Graph, Map, Take
 from streamweave_lab.errors import RunFailedError
+from tests.waiting import until
 
 
 class Connection(AsyncSource[int]):
@@ -37,8 +38,7 @@ def test_the_task_of_a_source_is_gone_and_its_stream_closed(how: str) -> None:
     async def main() -> None:
         run = Graph("g", Connection("s") >> step >> Collect("c")).start()
         if how in ("stop", "drain"):
-            while not run["c"].items:  # noqa: ASYNC110
-                await asyncio.sleep(0.001)
+            await until(lambda: run["c"].items, every=0.001)
             await getattr(run, how)()
         try:
             await run.done()

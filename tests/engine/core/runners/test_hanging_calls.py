@@ -21,6 +21,7 @@ from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.explain import explain
 from streamweave_lab.testing.loop import run_virtual
 from tests.ledger import Ledger, To, numbered
+from tests.waiting import until
 
 OTHERS = [n for n in range(20) if n != 5]
 
@@ -141,7 +142,7 @@ def test_calls_that_ignore_their_cancellation_are_left_behind_up_to_a_limit() ->
 def test_a_worker_that_times_out_is_replaced_and_no_item_is_called_twice(on: Any, tmp_path: Path) -> None:
     def call(n: int) -> int:
         (tmp_path / str(n)).open("x").close()
-        while n == 5 and not (tmp_path / "released").exists():
+        while n == 5 and not (tmp_path / "released").exists():  # not a wait: it is the node's own code
             threading.Event().wait(0.05)
         return n
 
@@ -305,14 +306,10 @@ def test_a_thread_that_hangs_names_its_item(monkeypatch: pytest.MonkeyPatch) -> 
 @pytest.mark.long
 def test_a_run_on_workers_is_not_ready_while_a_call_hangs(tmp_path: Path) -> None:
     async def call(n: int, settings: Settings) -> int:
+        # not a wait: it is the node's own code
         while n == 5 and not os.path.exists(tmp_path / "released"):  # noqa: ASYNC110, ASYNC240, PTH110 - another process
             await asyncio.sleep(0.1)
         return n
-
-    async def until(condition: Callable[[], object]) -> None:
-        async with asyncio.timeout(90):
-            while not condition():  # noqa: ASYNC110 - a Status has no event
-                await asyncio.sleep(0.1)
 
     async def main() -> None:
         graph = around(sw.MapAsync("call", call, concurrency=2, config=Settings), range(10_000), every=0.1)

@@ -17,6 +17,7 @@ from streamweave_lab import Collect, Graph, LocalRun, Map, Replay, Tumbling, Win
 from streamweave_lab.errors import RunFailedError, WorkerLostError
 from tests.messages import mentions, wording
 from tests.processes import children
+from tests.waiting import until
 
 pytestmark = pytest.mark.systems
 
@@ -25,11 +26,6 @@ def left() -> list[Any]:
     """Those that do not go, though a machine with much to do is given its time."""
     alive: list[Any] = psutil.wait_procs(children(), timeout=30)[1]
     return alive
-
-
-async def until(come: Callable[[], object]) -> None:
-    while not come():  # noqa: ASYNC110 - what it waits for happens in other processes
-        await asyncio.sleep(0.005)
 
 
 def still_works(process: Any) -> bool:

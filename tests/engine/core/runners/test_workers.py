@@ -18,6 +18,7 @@ from streamweave_lab import Batch, Collect, Graph, LocalRun, Map, Replay, Tumbli
 from streamweave_lab.errors import RunFailedError
 from tests.messages import mentions
 from tests.processes import children
+from tests.waiting import until
 
 On = Literal["processes", "threads"]
 both = pytest.mark.parametrize("on", ["processes", "threads"])
@@ -37,11 +38,6 @@ def ended(graph: Graph, config: Any = None) -> LocalRun:
     run = graph.run_to_end(config, deterministic=False)
     assert left() == []
     return run
-
-
-async def until(come: Callable[[], object]) -> None:
-    while not come():  # noqa: ASYNC110 - what it waits for happens in other processes
-        await asyncio.sleep(0.005)
 
 
 def slow(seconds: float) -> Callable[[int], tuple[int, int]]:
@@ -166,7 +162,7 @@ def test_what_is_in_flight_is_bounded_and_results_wait_for_the_slow_head(tmp_pat
         def work(item: int) -> int:
             import time
 
-            while item == 100 and not gate.exists():
+            while item == 100 and not gate.exists():  # not a wait: it is the node's own code
                 reached.touch()
                 time.sleep(0.01)
             return item
@@ -174,11 +170,14 @@ def test_what_is_in_flight_is_bounded_and_results_wait_for_the_slow_head(tmp_pat
         run = Graph("bound", Replay("n", count()) >> Map("m", work, workers=2) >> Collect("all")).start()
         # Not for a certain result: timing decides how many items are in one chunk with the hundredth, and wait for it.
         await until(reached.exists)
-        before = None
-        while before != (held := run.status().node("m").held):  # until it takes no more
+        seen = [None]
+
+        def takes_no_more() -> bool:
+            seen.append(held := run.status().node("m").held)
             assert held <= 8 * 1024
-            before = held
-            await asyncio.sleep(0.1)
+            return held == seen[-2]
+
+        await until(takes_no_more, every=0.1)
         assert len(run["all"].items) <= 100  # the rest waits for the hundredth item, in order
         assert run["n"].position > 100
         gate.touch()

@@ -10,6 +10,7 @@ from streamweave_lab.cluster.plan.keys import ShardFinder
 from streamweave_lab.engine.questions.data.describe import DescribeQuestion, ExamplesQuestion
 from streamweave_lab.engine.questions.routing import answer_of
 from tests.http.helpers import NO_TLS, TOKEN
+from tests.waiting import until
 
 pytestmark = pytest.mark.systems
 
@@ -21,10 +22,7 @@ def clicks():
 
 
 async def until_seen(ask, items):
-    async with asyncio.timeout(100):
-        while (found := await ask()).seen < items:  # noqa: ASYNC110 - a look has no event
-            await asyncio.sleep(0.2)
-    return found
+    return await until(ask, lambda found: found.seen >= items, every=0.2)
 
 
 async def check(run):

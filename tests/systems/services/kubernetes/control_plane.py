@@ -6,24 +6,21 @@ import secrets
 import signal
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
-from time import monotonic, sleep
 
 from ephemeral_port_reserve import reserve
 
 from tests.systems.services.kubernetes import programs
 from tests.systems.services.kubernetes.programs import run
+from tests.waiting import wait_until
 
 PATIENCE = 900.0
 
 
-def wait_until(condition: Callable[[], object]) -> None:
-    deadline = monotonic() + PATIENCE
-    while not condition():
-        assert monotonic() < deadline, "the condition has not come true"
-        sleep(1)
+wait_for_kubernetes = partial(wait_until, seconds=PATIENCE, every=1)
 
 
 @contextmanager
@@ -87,7 +84,7 @@ class ControlPlane:
             --kubelet-preferred-address-types=Hostname --kubelet-client-certificate=tls.crt --kubelet-client-key=tls.key
             """,
         )
-        wait_until(lambda: self.admin.attempt("kubectl get --raw /readyz").returncode == 0)
+        wait_for_kubernetes(lambda: self.admin.attempt("kubectl get --raw /readyz").returncode == 0)
         alone = "--kubeconfig=kubeconfig --secure-port=0 --leader-elect=false"
         # An emulated node may report late, and must not be taken for dead.
         start("kube-controller-manager", f"{alone} --controllers=*,-nodelifecycle --flex-volume-plugin-dir=plugins")

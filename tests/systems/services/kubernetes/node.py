@@ -8,7 +8,7 @@ from ephemeral_port_reserve import reserve
 
 from tests.systems.services.guest import Guest
 from tests.systems.services.kubernetes import programs
-from tests.systems.services.kubernetes.control_plane import ControlPlane, Shell, wait_until
+from tests.systems.services.kubernetes.control_plane import ControlPlane, Shell, wait_for_kubernetes
 from tests.systems.services.kubernetes.images import Images
 from tests.systems.services.kubernetes.programs import run
 
@@ -63,7 +63,9 @@ class Node:
         # By default, Go would spend much time on collecting garbage and on threads that look for work.
         guest.run("systemctl set-environment GOGC=400 GOMAXPROCS=1; systemctl start containerd")
         guest.run(f"systemd-run --unit kubelet /opt/kubelet {options}")
-        wait_until(lambda: plane.admin.attempt(f"kubectl wait --for=condition=Ready node/{_NAME}").returncode == 0)
+        wait_for_kubernetes(
+            lambda: plane.admin.attempt(f"kubectl wait --for=condition=Ready node/{_NAME}").returncode == 0
+        )
         plane.admin.run(f"kubectl taint node {_NAME} node.kubernetes.io/not-ready-")
 
     def add_volume(self, user: Shell, claim: str) -> str:

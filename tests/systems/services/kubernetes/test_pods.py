@@ -18,7 +18,7 @@ from ephemeral_port_reserve import reserve
 import streamweave_lab as sw
 from tests.postgres import PASSWORD
 from tests.systems.services.kubernetes import programs
-from tests.systems.services.kubernetes.control_plane import PATIENCE, is_ready, make_certificate, wait_until
+from tests.systems.services.kubernetes.control_plane import PATIENCE, is_ready, make_certificate, wait_for_kubernetes
 from tests.systems.services.kubernetes.images import Images
 from tests.systems.services.kubernetes.node import ADDRESS, Node
 
@@ -137,7 +137,7 @@ class Shop:
     def sell_and_check(self):
         self.sell()
         read = f"find {self.state} {self.sales} -name 'rows*.jsonl' -exec cat {{}} +"
-        wait_until(lambda: self.guest.run(read).count("\n") >= len(self.expected))
+        wait_for_kubernetes(lambda: self.guest.run(read).count("\n") >= len(self.expected))
         assert sorted(map(json.loads, self.guest.run(read).splitlines()), key=lambda row: row["n"]) == self.expected
 
     @contextmanager
@@ -146,7 +146,7 @@ class Shop:
         *_, fetch_token, forward, _, attach = said.splitlines()
         self.user.run(fetch_token)
         with self.user.in_background(forward):
-            wait_until(lambda: "Forwarding" in (self.user.folder / "background.log").read_text())
+            wait_for_kubernetes(lambda: "Forwarding" in (self.user.folder / "background.log").read_text())
             run = eval(attach.replace(")", f", timeout={PATIENCE})"), {"sw": sw})
             try:
                 yield run
@@ -177,25 +177,25 @@ def test_a_notebook_is_installed_reloaded_corrected_upgraded_and_taken_back(shop
         config.write_text("rate = 3\n" + re.sub(r"(?m)^rate = .*", "", config.read_text()))
         shop.deploy()
         user.run("kubectl apply -f shop/kubernetes/configmap.yaml")
-        wait_until(lambda: run.status().config.version == 2)
+        wait_for_kubernetes(lambda: run.status().config.version == 2)
         shop.rate = 3
         shop.sell_and_check()
 
         shop.key = "second key"
         shop.change_secret("shop-secrets", f"key={shop.key}")
-        wait_until(lambda: run.status().config.version == 3)
+        wait_for_kubernetes(lambda: run.status().config.version == 3)
         shop.sell_and_check()
 
         first_token = base64.b64decode(user.get("secret shop-token")["data"]["token"]).decode()
         shop.change_secret("shop-token", "token=the-second-token-of-the-shop")
-        wait_until(lambda: shop.accepts("the-second-token-of-the-shop"))
+        wait_for_kubernetes(lambda: shop.accepts("the-second-token-of-the-shop"))
         assert not shop.accepts(first_token)
     assert user.pods()["shop-0"]["metadata"]["uid"] == pod
     assert shop.key not in user.run("kubectl get configmaps,statefulsets -o yaml; kubectl logs shop-0")
 
     # A pod without an image is never ready. The correction also brings a new value of a variable.
     with user.in_background(user.deploy(f"shop --image {shop.image}:misspelt") + " --no-build"):
-        wait_until(lambda: "ImagePull" in user.run("kubectl get pods"))
+        wait_for_kubernetes(lambda: "ImagePull" in user.run("kubectl get pods"))
     shop.region = "south"
     shop.change_secret("shop-variables", "REGION=south")
     shop.sell()
@@ -233,7 +233,7 @@ def test_the_new_files_go_over_those_of_an_earlier_release_and_back(shop, user, 
     user.run(f"kubectl patch --local -f old/statefulset.yaml -p '{patch}' -o yaml > set; mv set old/statefulset.yaml")
 
     def check(image, version):
-        wait_until(lambda: any(is_ready(pod) and image in str(pod["spec"]) for pod in user.pods().values()))
+        wait_for_kubernetes(lambda: any(is_ready(pod) and image in str(pod["spec"]) for pod in user.pods().values()))
         assert version in user.run(
             "kubectl exec shop-0 -- python -c 'import streamweave_lab as s; print(s.__version__)'"
         )

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.systems.services.kubernetes.control_plane import is_ready, wait_until
+from tests.systems.services.kubernetes.control_plane import is_ready, wait_for_kubernetes
 
 pytestmark = pytest.mark.long
 
@@ -58,19 +58,19 @@ def install(user, command):
         return script.poll() is not None
 
     with user.in_background(command) as script:
-        wait_until(has_ended)
+        wait_for_kubernetes(has_ended)
     said = (user.folder / "background.log").read_text()
     assert script.returncode == 0, said
     return said
 
 
 def wait_until_replaced(user, name, earlier):
-    wait_until(lambda: uids(user).get(name) not in (None, earlier.get(name)))
+    wait_for_kubernetes(lambda: uids(user).get(name) not in (None, earlier.get(name)))
 
 
 def wait_for_the_controller(user):
     generation = user.get("statefulset shop")["metadata"]["generation"]
-    wait_until(lambda: user.get("statefulset shop")["status"].get("observedGeneration") == generation)
+    wait_for_kubernetes(lambda: user.get("statefulset shop")["status"].get("observedGeneration") == generation)
 
 
 def test_apply_and_restart_replace_a_pod_that_is_not_ready(user):
@@ -85,7 +85,7 @@ def test_apply_and_restart_replace_a_pod_that_is_not_ready(user):
 def test_the_script_replaces_the_stuck_set_of_an_earlier_release_and_keeps_its_volume(user):
     user.deploy_as_earlier(f"{SHOP}:1")
     user.run("kubectl apply -f k8s")
-    wait_until(user.pods)
+    wait_for_kubernetes(user.pods)
     stuck, claim = uids(user), user.get("pvc checkpoints-shop-0")["metadata"]["uid"]
     user.run("kubectl rollout restart statefulset shop")
     wait_for_the_controller(user)
@@ -164,4 +164,4 @@ def test_two_coordinators_go_one_at_a_time_and_workers_restart_only_for_a_reason
     user.run("kubectl create secret generic shop-variables --from-literal=REGION=north")
     said = install(user, command)
     assert said.index("shop scaled") < said.index("shop-worker restarted")
-    wait_until(lambda: earlier.isdisjoint(uids(user).values()))
+    wait_for_kubernetes(lambda: earlier.isdisjoint(uids(user).values()))
