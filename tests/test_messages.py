@@ -18,6 +18,7 @@ IMPORTED = (
     "postgres",
     "recording/patience",
     "sketches",
+    "waiting",
 )
 TESTS = """
 import pytest
