@@ -77,7 +77,11 @@ class _Shards(VirtualShards):
 
     async def suspend(self, *, settle: bool = True) -> None:
         """Suspend all shards, so that `run` returns. With `settle` they first finish the items between them."""
-        await until(lambda: all(run.lifecycle.state is not State.STARTING for run in self._hosts), every=self._every)
+        await until(
+            lambda: State.STARTING not in [run.lifecycle.state for run in self._hosts],
+            seconds=_PATIENCE,
+            every=self._every,
+        )
         if settle:
             await self._settle()
         await asyncio.gather(*(run.suspend(_PATIENCE) for run in self._running()), return_exceptions=True)

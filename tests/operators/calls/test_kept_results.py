@@ -103,7 +103,7 @@ def test_no_row_is_paid_twice_over_random_failures_suspends_and_edits(seed, stor
             run = graph.start(resume=run is not None, **options)
             await asyncio.sleep(0.05 + dice.expovariate(0.3))
             # It waits for the earlier run.
-            state = await until(lambda run=run: run.status().state, lambda state: state != "starting", every=0.1)
+            state = (await until(run.status, lambda status: status.state != "starting", seconds=3600, every=0.1)).state
             if state == "stopped":
                 return run
             if state == "running" and store and dice.random() < 0.5:
