@@ -1,2 +1,131 @@
-def tests_of(f):
-    return []
+"""Which tests belong to which code. `tests/run changed` runs them in full, and `tests/run mutants` looks among them.
+
+A file of the package has the tests of the nearest folder with the same path, and those of each line of `ALSO` that
+fits it. A helper of the tests has the tests that import it. All paths begin at the project's root.
+"""
+
+import ast
+from collections import defaultdict
+from collections.abc import Iterable
+from functools import cache
+from pathlib import Path, PurePosixPath
+
+ROOT = Path(__file__).parents[2]
+CORE = "streamweave_lab/engine/core"
+
+_PACKAGE = {
+    "__init__.py": "promises/test_names.py test_front_door.py test_import.py test_reference.py typing",
+    "actor.py clock.py durations.py errors.py grouping.py threads.py typehints.py": "engine/core engine/starting",
+    "cli/course": "browser/lite",
+    "cli/service": "journeys",
+    "cluster": "verbs",
+    "columns": "connectors/files/write/test_columns_to_files.py judge",
+    "connector_base": "connectors/base connectors/files/write connectors/sql systems/shared",
+    "connector_base/splits": "systems/kafka systems/mqtt systems/redis",
+    "connectors/files/write": "connectors/base connectors/test_written_values.py promises/test_folders.py",
+    "connectors/formats": "connectors/files/read judge",
+    "connectors/kafka": "systems/kafka systems/shared",
+    "connectors/messages": "systems/kafka systems/mqtt systems/redis systems/shared systems/web",
+    "connectors/mqtt": "systems/mqtt systems/shared",
+    "connectors/redis": "systems/redis systems/shared",
+    "connectors/sql": "connectors/base connectors/test_written_values.py operators/newest",
+    "connectors/web": "systems/shared systems/web",
+    "engine/checkpoints": "engine/resuming engine/test_suspend.py state",
+    "engine/core": "engine random_graphs verbs",
+    "engine/core/runners/calls": "operators/calls",
+    "engine/resuming": "engine/checkpoints engine/replacing promises/test_stored.py",
+    "examples": "notebooks",
+    "extras.py": "extras",
+    "graph/code": "engine/replacing engine/resuming",
+    "graph/drawing": "browser/drawing",
+    "graph/operations graph/values": "judge",
+    "installation.py": "promises/test_names.py",
+    "jupyter": "browser/test_quickstart.py",
+    "jupyter/static": "browser/console",
+    "launch": "engine/starting verbs",
+    "network_errors.py": "systems/web",
+    "operators/combining operators/keyed operators/windows": "judge",
+    "operators/frames": "columns",
+    "ops/alerts status/diagnosis": "troubles",
+    "platforms": "browser/lite",
+    "showing.py": "engine/test_showing.py",
+    "state": "engine/checkpoints promises/test_stored.py",
+    "status/advice": "cures",
+    "status/signals": "engine/readings",
+    "tables views widgets.py": "jupyter",
+    "tracebacks": "test_tracebacks.py",
+}
+_OTHERS = {
+    ".ci .github tests/install-programs tests/lock tests/make-environment tests/run": "tests/suites",
+    "CHANGELOG.md CONTRIBUTING.md README.md SECURITY.md docs notebooks/glossary.md": "tests/manual/test_pages.py",
+    "binder": "tests/browser/test_binder_environment.py tests/notebooks/test_binder.py",
+    "docs/reference": "tests/test_reference.py",
+    "frontend": "tests/browser/console tests/browser/drawing tests/jupyter/test_assets.py",
+    "frontend/lab streamweave_lab/jupyter/lab": "tests/browser/test_lab_extension.py tests/jupyter/lab",
+    "notebooks/runbooks streamweave_lab/runbooks": "notebooks/runbooks tests/notebooks",
+    "notebooks/teach": "notebooks/teach tests/browser/lite tests/notebooks",
+    "pyproject.toml": "tests/extras tests/suites",
+    "quickstart.py": "tests/test_quickstart_script.py",
+    "tests/conftest.py": "tests/suites",
+    "tests/locked.txt": "notebooks tests",
+    "tests/messages.txt": "tests/test_messages.py",
+}
+ALSO = {
+    f"streamweave_lab/{code}": [f"tests/{each}" for each in tests.split()]
+    for codes, tests in _PACKAGE.items()
+    for code in codes.split()
+} | {code: tests.split() for codes, tests in _OTHERS.items() for code in codes.split()}
+
+
+def is_under(path: str, folders: Iterable[str]) -> bool:
+    """Return whether a path is one of these, or lies in one."""
+    return any(path == folder or path.startswith(f"{folder}/") for folder in folders)
+
+
+def tests_of(path: str) -> set[str]:
+    """Return the folders and files of the tests that belong to a file or folder, which may have been deleted."""
+    found = {test for code, tests in ALSO.items() if is_under(path, [code]) for test in tests}
+    top, *rest = PurePosixPath(path).parts
+    if top == "streamweave_lab":
+        found |= _nearest_tests(rest)
+    elif top == "tests" and path not in ALSO:
+        found |= _users_of(path)
+    return found
+
+
+def _nearest_tests(parts: list[str]) -> set[str]:
+    """Return the deepest folder of `tests` along this path that has tests."""
+    for length in range(len(parts), 0, -1):
+        folder = PurePosixPath("tests", *parts[:length])
+        if (ROOT / folder).is_dir() and any((ROOT / folder).rglob("test_*.py")):
+            return {str(folder)}
+    return set()
+
+
+def _users_of(path: str) -> set[str]:
+    """Return the tests that import a file of `tests`, also through helpers. Data and programs serve their folder."""
+    users, waiting = set(), [path]
+    while waiting:
+        file = waiting.pop()
+        if file not in users:
+            users.add(file)
+            waiting += _importers()[file]
+    tests = {file for file in users if PurePosixPath(file).name.startswith("test_")}
+    folders = {file.removesuffix("/conftest.py") for file in users if file.endswith("/conftest.py")} - {"tests"}
+    return tests | folders or _nearest_tests([*PurePosixPath(path).parts[1:]])
+
+
+@cache
+def _importers() -> dict[str, list[str]]:
+    importers = defaultdict(list)
+    for file in (ROOT / "tests").rglob("*.py"):
+        for node in ast.walk(ast.parse(file.read_bytes())):
+            if isinstance(node, ast.Import):
+                modules = [name.name for name in node.names]
+            elif isinstance(node, ast.ImportFrom):
+                modules = [node.module or "", *(f"{node.module}.{name.name}" for name in node.names)]
+            else:
+                continue
+            for module in modules:
+                importers[f"{module.replace('.', '/')}.py"].append(file.relative_to(ROOT).as_posix())
+    return importers
