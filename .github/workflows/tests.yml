@@ -26,11 +26,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: ["", systems]
+        suite: ["", changed]
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          fetch-depth: 0  # `changed` compares with earlier commits
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
@@ -85,7 +86,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [long 1/7, long 2/7, long 3/7, long 4/7, long 5/7, long 6/7, long 7/7, soaks 1/2, soaks 2/2]
+        suite: [systems, long 1/7, long 2/7, long 3/7, long 4/7, long 5/7, long 6/7, long 7/7, soaks 1/2, soaks 2/2]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -1,24 +1,26 @@
 """Which tests belong to which code. `tests/run changed` runs them in full, and `tests/run mutants` looks among them.
 
-A file of the package has the tests of the nearest folder with the same path, and those of each line of `ALSO` that
-fits it. A helper of the tests has the tests that import it. All paths begin at the project's root.
+A file has the tests of each line below that fits it. A file of the package also has those of the nearest folder of
+`tests` with the same path, unless a line fits it more closely. A helper of the tests has the tests that import it.
 """
 
-import ast
+import re
 from collections import defaultdict
 from collections.abc import Iterable
 from functools import cache
+from itertools import product
 from pathlib import Path, PurePosixPath
 
 ROOT = Path(__file__).parents[2]
 CORE = "streamweave_lab/engine/core"
+_MODULE = re.compile(r"\b(tests(?:\.\w+)*)(?: import (\([^)]*\)|.*))?")
 
 _PACKAGE = {
     "__init__.py": "promises/test_names.py test_front_door.py test_import.py test_reference.py typing",
     "actor.py clock.py durations.py errors.py grouping.py threads.py typehints.py": "engine/core engine/starting",
-    "cli/course": "browser/lite",
-    "cli/service": "journeys",
-    "cluster": "verbs",
+    "cli/course": "browser/lite colab",
+    "cli/service ops/deploy": "journeys systems/life",
+    "cluster": "systems/kills verbs",
     "columns": "connectors/files/write/test_columns_to_files.py judge",
     "connector_base": "connectors/base connectors/files/write connectors/sql systems/shared",
     "connector_base/splits": "systems/kafka systems/mqtt systems/redis",
@@ -36,12 +38,12 @@ _PACKAGE = {
     "engine/resuming": "engine/checkpoints engine/replacing promises/test_stored.py",
     "examples": "notebooks",
     "extras.py": "extras",
-    "graph/code": "engine/replacing engine/resuming",
+    "graph/code": "engine/replacing engine/resuming graph",
     "graph/drawing": "browser/drawing",
-    "graph/operations graph/values": "judge",
+    "graph/operations graph/values": "graph/fields graph/operations judge",
     "installation.py": "promises/test_names.py",
     "jupyter": "browser/test_quickstart.py",
-    "jupyter/static": "browser/console",
+    "jupyter/static": "browser/console jupyter/test_assets.py",
     "launch": "engine/starting verbs",
     "network_errors.py": "systems/web",
     "operators/combining operators/keyed operators/windows": "judge",
@@ -50,16 +52,17 @@ _PACKAGE = {
     "platforms": "browser/lite",
     "showing.py": "engine/test_showing.py",
     "state": "engine/checkpoints promises/test_stored.py",
-    "status/advice": "cures",
+    "status/advice": "cures status/test_advice.py",
     "status/signals": "engine/readings",
     "tables views widgets.py": "jupyter",
     "tracebacks": "test_tracebacks.py",
 }
 _OTHERS = {
     ".ci .github tests/install-programs tests/lock tests/make-environment tests/run": "tests/suites",
-    "CHANGELOG.md CONTRIBUTING.md README.md SECURITY.md docs notebooks/glossary.md": "tests/manual/test_pages.py",
+    "CHANGELOG.md CONTRIBUTING.md README.md SECURITY.md docs notebooks/glossary.md streamweave_lab/README.md": (
+        "tests/manual tests/test_reference.py"
+    ),
     "binder": "tests/browser/test_binder_environment.py tests/notebooks/test_binder.py",
-    "docs/reference": "tests/test_reference.py",
     "frontend": "tests/browser/console tests/browser/drawing tests/jupyter/test_assets.py",
     "frontend/lab streamweave_lab/jupyter/lab": "tests/browser/test_lab_extension.py tests/jupyter/lab",
     "notebooks/runbooks streamweave_lab/runbooks": "notebooks/runbooks tests/notebooks",
@@ -70,34 +73,39 @@ _OTHERS = {
     "tests/locked.txt": "notebooks tests",
     "tests/messages.txt": "tests/test_messages.py",
 }
-ALSO = {
-    f"streamweave_lab/{code}": [f"tests/{each}" for each in tests.split()]
-    for codes, tests in _PACKAGE.items()
-    for code in codes.split()
-} | {code: tests.split() for codes, tests in _OTHERS.items() for code in codes.split()}
+LINES = [
+    *(
+        (f"streamweave_lab/{code}", f"tests/{test}")
+        for codes, tests in _PACKAGE.items()
+        for code, test in product(codes.split(), tests.split())
+    ),
+    *(pair for codes, tests in _OTHERS.items() for pair in product(codes.split(), tests.split())),
+]
+"""Pairs of a file or folder, and tests that belong to it."""
 
 
 def is_under(path: str, folders: Iterable[str]) -> bool:
     """Return whether a path is one of these, or lies in one."""
-    return any(path == folder or path.startswith(f"{folder}/") for folder in folders)
+    return f"{path}/".startswith(tuple(f"{folder}/" for folder in folders))
 
 
 def tests_of(path: str) -> set[str]:
     """Return the folders and files of the tests that belong to a file or folder, which may have been deleted."""
-    found = {test for code, tests in ALSO.items() if is_under(path, [code]) for test in tests}
+    lines = [(code, test) for code, test in LINES if is_under(path, [code])]
+    found = {test for _, test in lines}
     top, *rest = PurePosixPath(path).parts
     if top == "streamweave_lab":
-        found |= _nearest_tests(rest)
-    elif top == "tests" and path not in ALSO:
-        found |= _users_of(path)
+        return found | _nearest_tests(rest, least=max((code.count("/") for code, _ in lines), default=1))
+    if top == "tests" and not found:
+        return _users_of(path)
     return found
 
 
-def _nearest_tests(parts: list[str]) -> set[str]:
-    """Return the deepest folder of `tests` along this path that has tests."""
-    for length in range(len(parts), 0, -1):
+def _nearest_tests(parts: list[str], least: int = 1) -> set[str]:
+    """Return the deepest folder of `tests` along this path that has tests, and at least so many of its parts."""
+    for length in range(len(parts), least - 1, -1):
         folder = PurePosixPath("tests", *parts[:length])
-        if (ROOT / folder).is_dir() and any((ROOT / folder).rglob("test_*.py")):
+        if any((ROOT / folder).rglob("test_*.py")):
             return {str(folder)}
     return set()
 
@@ -117,15 +125,10 @@ def _users_of(path: str) -> set[str]:
 
 @cache
 def _importers() -> dict[str, list[str]]:
+    """Search the text, because tests also name modules in programs and after `python -m`."""
     importers = defaultdict(list)
     for file in (ROOT / "tests").rglob("*.py"):
-        for node in ast.walk(ast.parse(file.read_bytes())):
-            if isinstance(node, ast.Import):
-                modules = [name.name for name in node.names]
-            elif isinstance(node, ast.ImportFrom):
-                modules = [node.module or "", *(f"{node.module}.{name.name}" for name in node.names)]
-            else:
-                continue
-            for module in modules:
-                importers[f"{module.replace('.', '/')}.py"].append(file.relative_to(ROOT).as_posix())
+        for module, imported in _MODULE.findall(file.read_text(encoding="utf-8")):
+            for name in [module, *(f"{module}.{part}" for part in re.findall(r"\w+", imported))]:
+                importers[f"{name.replace('.', '/')}.py"].append(file.relative_to(ROOT).as_posix())
     return importers

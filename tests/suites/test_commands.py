@@ -17,7 +17,7 @@ def bash(script, *arguments, **options):
 def test_an_unknown_suite_is_refused_with_the_known_ones():
     ended = bash("run", "system")
     assert (ended.returncode, ended.stdout) == (2, "")
-    assert "no suite 'system'; give systems, long, soaks, pythons or nothing" in ended.stderr
+    assert "no suite 'system'; give changed, systems, long, soaks, pythons, mutants or nothing" in ended.stderr
 
 
 @pytest.mark.parametrize("part", ["0/7", "8/7", "3", "3/0", "-1/7", "a/b", "3/7 4/7"])

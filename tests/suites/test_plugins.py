@@ -10,6 +10,8 @@ from pathlib import Path
 import nbformat
 import pytest
 
+from tests.suites.changed.choice import TURNS, Choice
+
 pytestmark = pytest.mark.systems
 
 ROOT = Path(__file__).parents[2]
@@ -136,3 +138,33 @@ def test_new(): ...
     session("--note-costs", "-n", "1", "-k", "busy")
     assert listed.read_text().splitlines()[1:] == ["test_a.py", "    test_busy", "    test_not_measured"]
     assert selected(session, "-m", "not costly") == ["test_a.py::test_new"]
+
+
+def test_a_choice_has_all_cases_of_changed_code_a_few_of_others_and_none_of_resting_groups(session, tmp_path):
+    cases = '\n@pytest.mark.parametrize("number", range(20))\ndef test_{}(number): ...\n'
+    text = f"import pytest\n{cases.format('costly')}@pytest.mark.systems{cases.format('systems')}def test_single(): ..."
+    for file in ("changed/test_a.py", "changed_not/test_b.py", "tests/troubles/test_c.py", "tests/colab/test_d.py"):
+        (tmp_path / file).parent.mkdir(parents=True)
+        (tmp_path / file).write_text(text)
+    write_notebook(tmp_path / "book.ipynb", *["pass"] * 5)
+    choices = [Choice(str(draw), ["changed"]) for draw in range(60)]
+    first, second, *_ = (choice for choice in choices if "tests/troubles" in TURNS[choice.turn])
+
+    first.write(tmp_path / "choice")
+    said = session("--collect-only", "--choice=choice")
+    tests = [line for line in said.splitlines() if "::" in line]
+    assert Counter(test.partition("[")[0].partition("::Cell")[0] for test in tests) == {
+        "book.ipynb": 5,
+        **{
+            f"changed/test_a.py::test_{name}": count for name, count in [("costly", 20), ("systems", 20), ("single", 1)]
+        },
+        **{
+            f"{file}::test_{name}": count
+            for file in ("changed_not/test_b.py", "tests/troubles/test_c.py")
+            for name, count in [("costly", 3), ("systems", 1), ("single", 1)]
+        },
+    }
+    assert "Left out 113 cases: 36 in changed_not/test_b.py, 41 in tests/colab, 36 in tests/troubles." in said
+    assert selected(session, "--choice=choice") == tests
+    second.write(tmp_path / "choice")
+    assert selected(session, "--choice=choice") != tests

@@ -1,5 +1,7 @@
 """The command: draw the bugs, measure which tests reach them, try them, and report the survivors."""
 
+# ruff: noqa: T201 - printing is its job
+
 import argparse
 import json
 import os

@@ -1,0 +1,62 @@
+"""Which tests a change gets."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from tests.suites.areas import ROOT, is_under, tests_of
+
+_RUNBOOKS = sorted(f"notebooks/runbooks/{path.name}" for path in ROOT.glob("notebooks/runbooks/*.ipynb"))
+TURNS = {
+    "the first half of the runbooks": _RUNBOOKS[: len(_RUNBOOKS) // 2],
+    "the second half of the runbooks": _RUNBOOKS[len(_RUNBOOKS) // 2 :],
+    "the drills of services and clusters": [
+        "tests/cluster/hosts",
+        "tests/cluster/test_chaos.py",
+        "tests/systems/kills",
+        "tests/systems/life",
+        "tests/troubles",
+    ],
+    "the brokers": ["tests/systems/kafka", "tests/systems/mqtt", "tests/systems/redis"],
+    "the course's site and Colab": ["tests/browser/lite", "tests/colab"],
+    "the manual's site": ["tests/test_reference.py"],
+}
+"""One of these has its turn. The others run only as far as they belong to the changed code."""
+
+
+@dataclass(frozen=True)
+class Choice:
+    """The tests in `whole` run in full. `draw` decides whose turn it is, and which cases of the other tests run."""
+
+    draw: str
+    whole: list[str]
+
+    @classmethod
+    def of(cls, changed: Iterable[str], draw: str) -> Choice:
+        tests = {test for path in changed for test in tests_of(path)}
+        return cls(draw, sorted(test for test in tests if not is_under(test, tests - {test})))
+
+    @classmethod
+    def read(cls, file: Path) -> Choice:
+        return cls(**json.loads(file.read_bytes()))
+
+    def write(self, file: Path) -> None:
+        file.write_text(json.dumps(asdict(self)))
+
+    def lot(self, name: str) -> bytes:
+        """Return the place of a name in this draw. It is the same on every machine."""
+        return hashlib.sha256(f"{self.draw} {name}".encode()).digest()
+
+    @property
+    def turn(self) -> str:
+        return min(TURNS, key=self.lot)
+
+    @property
+    def resting(self) -> dict[str, list[str]]:
+        """The groups that are left out, unless a test of theirs is in `whole`."""
+        others = {name: [path for path in paths if not is_under(path, self.whole)] for name, paths in TURNS.items()}
+        return {name: paths for name, paths in others.items() if paths and name != self.turn}
