@@ -58,9 +58,9 @@ The lists of 769be4a and b868339 have some, so today's package is described with
 Described = dict[str, Any]
 
 
-def describe(*, with_core: bool = True) -> Described:
+def describe(*, with_core: bool = True, places: dict[str, str] = PLACES) -> Described:
     """Return `{"names": {path: what}, "classes": {name: what}}`; names refer to classes, and so do their members."""
-    names = {f"{path}.{name}": value for path, module in PLACES.items() for name, value in exported(module)}
+    names = {f"{path}.{name}": value for path, module in places.items() for name, value in exported(module)}
     found: dict[str, type] = {}
     described = {path: thing(value, found) for path, value in sorted(names.items())}
     named = frozenset(value for value in names.values() if isinstance(value, type))

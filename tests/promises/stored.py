@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 STORED = Path(__file__).parent / "stored"
-NEWEST = "c0e6805"
+NEWEST = "ea419fc"
 
 FOLDER_MARK = b"<the folder of the job>"
 """Stands for the working directory in the stored journals of JSONLinesFile, which have absolute paths."""

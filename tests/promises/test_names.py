@@ -6,6 +6,7 @@ import streamweave_lab as sw
 from tests.promises.comparing import broken, uncallable
 from tests.promises.names import Described, completed, describe
 from tests.promises.stored import NEWEST, read, versions_with
+from tests.promises.write_widgets import describe_widgets
 
 PROMISED = completed(read("names"))
 # These defaults misread many files, so they are detected now. tests/connectors checks that clean files read as before.
@@ -35,6 +36,13 @@ def test_every_name_that_was_promised_is_there_and_is_called_as_before(today: De
         classes = promised["classes"]
         classes["ClusterRun"]["has"] |= {name: classes["LocalRun"]["has"][name] for name in ("serve", "export")}
     assert "\n".join(missing(today, promised)) == ""
+
+
+@pytest.mark.parametrize("version", versions_with("widgets.json"))
+def test_every_widget_that_was_promised_is_there_with_its_traits(version: str):
+    promised = completed(read("widgets", version))
+    assert {"ready", "reasons"} <= promised["classes"]["Readiness"]["has"].keys()
+    assert "\n".join(broken(promised, describe_widgets())) == ""
 
 
 def test_the_description_is_of_what_programs_reach():

@@ -8,6 +8,8 @@ import streamweave_lab as sw
 from tests.promises.stored import STORED, extract_all, versions_with
 from tests.recording.shop import ended, shop
 
+WITHOUT_SIGNALS = {"7388579", "b868339", "616e775", "c0e6805"}
+
 
 @pytest.mark.usefixtures("patient_record")
 @pytest.mark.parametrize("version", versions_with("record.tar.xz"))
@@ -20,3 +22,13 @@ def test_a_stored_record_has_its_ends_figures_and_events_and_the_next_run_adds_t
     assert (runs[0].end.node, runs[0].end.error, runs[0].end.item) == ("read", "KeyError('price')", "{'cost': 2}")
     assert [status.node("out").items_in["in"] for status in runs[2].moments()] == [0, 2]
     assert "node.failed" in [event.event for event in runs[0].events]
+
+
+@pytest.mark.parametrize("version", sorted({*versions_with("record.tar.xz")} - WITHOUT_SIGNALS))
+def test_a_stored_record_has_the_latency_and_the_sizes_of_checkpoints(version, tmp_path):
+    with tarfile.open(STORED / version / "record.tar.xz") as packed:
+        extract_all(packed, tmp_path)
+    *_, last = sw.read_record(tmp_path).runs[2].moments()
+    latency, checkpoint = last.node("out").latency, last.checkpoint.history[0]
+    assert 0 < latency.median <= latency.p99
+    assert 0 < checkpoint.largest_bytes < checkpoint.size_bytes

@@ -39,6 +39,11 @@ RESUMES = [
     case(end, kind, version, name, is_typical=(end, kind) == ("killed", "sqlite") or name in ("keyed", "file", "table"))
     for end, kind, (version, name) in product(("killed", "suspended"), ("sqlite", "folder"), STORED_GRAPHS)
 ]
+DIFFERENT_RESULTS = [
+    case(version, name, is_typical=version == NEWEST)
+    for version, name in STORED_GRAPHS
+    if version == NEWEST or RIGHT[version][name] != RIGHT[NEWEST][name]
+]
 
 
 @pytest.fixture(scope="module", params=VERSIONS, ids=lambda version: version.name)
@@ -69,9 +74,7 @@ def test_a_run_goes_on_from_what_an_earlier_version_stored(left: Path, kind: str
     assert results(run, folder) == RIGHT[earlier][name]
 
 
-@pytest.mark.parametrize(
-    ("earlier", "name"), [case(each, name, is_typical=each == NEWEST) for each, name in STORED_GRAPHS]
-)
+@pytest.mark.parametrize(("earlier", "name"), DIFFERENT_RESULTS)
 def test_an_uninterrupted_run_brings_out_what_it_did_in_an_earlier_version(
     tmp_path: Path, earlier: str, name: str
 ) -> None:

@@ -1,6 +1,7 @@
 """Writes `stored/VERSION/failed.tar.xz`: the checkpoints of two runs that have failed, on a row and on a pane.
 
 They have waiting items, some behind their watermark; results that are not sent; lost rows; and a changed setting.
+They keep no record, because its tracebacks would name folders of this machine.
 Run it with the code of that version, as `write_stored` says: `python -m tests.promises.write_failed VERSION`.
 """
 
@@ -35,7 +36,7 @@ def graph_of(fails_at=None, every=None):
 
 
 async def change_the_setting(store):
-    run = graph_of(every=3600).start(store=store)  # only the first row comes at once
+    run = graph_of(every=3600).start(store=store, record=False)  # only the first row comes at once
     assert (await run.configure(least=CHANGED)).applied
     await run.suspend()
 
@@ -45,4 +46,4 @@ if __name__ == "__main__":
         for place in PLACES:
             with closing(sw.SqliteStore(f"{place}.db")) as store, suppress(sw.errors.RunFailedError):
                 asyncio.run(change_the_setting(store))
-                graph_of(fails_at=place).run_to_end(store=store, resume=True)
+                graph_of(fails_at=place).run_to_end(store=store, resume=True, record=False)

@@ -25,4 +25,4 @@ if __name__ == "__main__":
         closing(sw.SqliteStore("state.db")) as store,
         suppress(sw.errors.RunFailedError),
     ):
-        graph_of(lambda row: 1 / (row["n"] - FAILED)).run_to_end(store=store)
+        graph_of(lambda row: 1 / (row["n"] - FAILED)).run_to_end(store=store, record=False)  # its traceback has paths

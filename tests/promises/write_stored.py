@@ -66,7 +66,7 @@ def main(version: str) -> None:
     if Path(sw.__file__).parents[1] == Path(__file__).parents[2]:
         raise SystemExit("this is today's code; see the first lines of this file")
     target = STORED / version
-    target.mkdir(parents=True)
+    target.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory() as name:
         for end in ("killed", "suspended"):
             for kind in ("sqlite", "folder"):
