@@ -11,7 +11,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-VERSION = "0.5.0"
+VERSION = "0.6.0"
 """The build reads the version from this line."""
 
 PACKAGE = "streamweave_lab"
