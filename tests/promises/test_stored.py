@@ -30,17 +30,19 @@ RIGHT = {version.name: json.loads((version / "results.json").read_text()) for ve
 STORED_GRAPHS = [(version, name) for version in RIGHT for name in RIGHT[version]]
 
 
-def case(*values: str, is_typical: bool) -> Any:
-    """Return parameters of a test. Those that are not typical run with `systems`, to keep the first command short."""
-    return pytest.param(*values, marks=[] if is_typical else [pytest.mark.systems])
+def resume_case(end: str, kind: str, version: str, name: str) -> Any:
+    """Return parameters of a test. An untypical one is in `systems` for the newest version, and else `long`."""
+    if (end, kind) == ("killed", "sqlite") or name in ("keyed", "file", "table"):
+        return pytest.param(end, kind, version, name)
+    return pytest.param(end, kind, version, name, marks=pytest.mark.systems if version == NEWEST else pytest.mark.long)
 
 
 RESUMES = [
-    case(end, kind, version, name, is_typical=(end, kind) == ("killed", "sqlite") or name in ("keyed", "file", "table"))
-    for end, kind, (version, name) in product(("killed", "suspended"), ("sqlite", "folder"), STORED_GRAPHS)
+    resume_case(end, kind, *graph)
+    for end, kind, graph in product(("killed", "suspended"), ("sqlite", "folder"), STORED_GRAPHS)
 ]
 DIFFERENT_RESULTS = [
-    case(version, name, is_typical=version == NEWEST)
+    (version, name)
     for version, name in STORED_GRAPHS
     if version == NEWEST or RIGHT[version][name] != RIGHT[NEWEST][name]
 ]
