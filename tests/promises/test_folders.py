@@ -14,6 +14,7 @@ import pytest
 from streamweave_lab.testing.loop import run_virtual
 from tests.promises.folders import FILES, FOLDERS, LEFTOVER, ROWS_IN_A_FILE, cases, graph, positions, run_until
 from tests.promises.stored import STORED, extract_all, versions_with
+from tests.waiting import until
 
 ROWS = FILES * ROWS_IN_A_FILE
 BEYOND = 3
@@ -36,8 +37,10 @@ async def a_while(_: Any) -> None:
 
 def reaching(least: dict[str, int]) -> Callable[[Any], Any]:
     async def has_come(run: Any) -> None:
-        while not run.settled and any(found < least[name] for name, found in positions(run).items()):  # noqa: ASYNC110 - a Status has no event
-            await asyncio.sleep(0.1)
+        def are_reached() -> bool:
+            return run.settled or all(found >= least[name] for name, found in positions(run).items())
+
+        await until(are_reached, every=0.1)
 
     return has_come
 
