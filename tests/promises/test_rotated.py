@@ -6,13 +6,13 @@ from pathlib import Path
 import duckdb
 import pytest
 
-from tests.promises.stored import NEWEST, example, unpack, versions_with
+from tests.promises.stored import unpack, versions_with
 from tests.promises.write_rotated import ALL_ROWS, KEYS, OVER, STORED_ROWS, run_until
 from tests.promises.write_savepoint_of_workers import add
 
 
 @pytest.mark.parametrize("place", ["loop", pytest.param("shards", marks=pytest.mark.systems)])
-@pytest.mark.parametrize("version", [example(each, long=each != NEWEST) for each in versions_with("rotated.tar.xz")])
+@pytest.mark.parametrize("version", versions_with("rotated.tar.xz"))
 def test_a_resume_keeps_the_earlier_parts_and_adds_each_new_row_once(version, place, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     unpack(version, "rotated", place)
