@@ -6,19 +6,19 @@ import asyncio
 import json
 import shutil
 import sqlite3
+from collections.abc import Iterator
 from contextlib import closing
-from itertools import product
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import Any
 from zipfile import ZipFile
 
 import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.state.class_names import today_name
+from streamweave_lab.state.store import Checkpoint
 from streamweave_lab.testing.loop import run_virtual
-from tests.promises.stored import NEWEST, STORED
+from tests.promises.stored import STORED
 from tests.promises.stored_graphs import GRAPHS, write_inputs
 from tests.promises.stored_history import Settings, configured
 from tests.promises.stored_results import results
@@ -27,25 +27,24 @@ VERSIONS = sorted(results.parent for results in STORED.glob("*/results.json"))
 RIGHT = {version.name: json.loads((version / "results.json").read_text()) for version in VERSIONS}
 """What uninterrupted runs of each version brought out, by graph and node."""
 
-STORED_GRAPHS = [(version, name) for version in RIGHT for name in RIGHT[version]]
+WAYS = [("killed", "sqlite"), ("suspended", "folder"), ("killed", "folder"), ("suspended", "sqlite")]
+"""How the runs ended, and in which kind of store. Each version has left all its graphs in each way."""
 
 
-def resume_case(end: str, kind: str, version: str, name: str) -> Any:
-    """Return parameters of a test. An untypical one is in `systems` for the newest version, and else `long`."""
-    if (end, kind) == ("killed", "sqlite") or name in ("keyed", "file", "table"):
-        return pytest.param(end, kind, version, name)
-    return pytest.param(end, kind, version, name, marks=pytest.mark.systems if version == NEWEST else pytest.mark.long)
+def versions_of(name: str) -> list[str]:
+    return [version for version in RIGHT if name in RIGHT[version]]
 
 
-RESUMES = [
-    resume_case(end, kind, *graph)
-    for end, kind, graph in product(("killed", "suspended"), ("sqlite", "folder"), STORED_GRAPHS)
-]
-DIFFERENT_RESULTS = [
-    (version, name)
-    for version, name in STORED_GRAPHS
-    if version == NEWEST or RIGHT[version][name] != RIGHT[NEWEST][name]
-]
+def resumes() -> Iterator[tuple[str, str, str, str]]:
+    """Yield each graph of each version. A store does not look into the state of a node, so the ways take turns.
+
+    A file or a table has more rows after a kill than after a suspend, so these go on after both ends.
+    """
+    for first, name in enumerate(GRAPHS):
+        for turn, version in enumerate(versions_of(name), first):
+            yield *WAYS[turn % 4], version, name
+            if name.startswith(("file", "table")):
+                yield *WAYS[(turn + 1) % 4], version, name
 
 
 @pytest.fixture(scope="module", params=VERSIONS, ids=lambda version: version.name)
@@ -64,24 +63,41 @@ def left(earlier: str, end: str, tmp_path_factory: pytest.TempPathFactory) -> Pa
     return folder
 
 
-@pytest.mark.parametrize(("end", "kind", "earlier", "name"), RESUMES)
+def store_in(folder: Path) -> sw.SqliteStore | sw.FolderStore:
+    return sw.SqliteStore(folder / "state.db") if folder.name == "sqlite" else sw.FolderStore(folder / "state")
+
+
+def is_half_way(checkpoint: Checkpoint | None) -> bool:
+    return checkpoint is not None and 0 < sum(checkpoint.positions.values()) < 100
+
+
+@pytest.mark.parametrize(("end", "kind", "earlier", "name"), [*resumes()])
 def test_a_run_goes_on_from_what_an_earlier_version_stored(left: Path, kind: str, earlier: str, name: str) -> None:
     folder = left / kind
-    store = sw.SqliteStore(folder / "state.db") if kind == "sqlite" else sw.FolderStore(folder / "state")
-    checkpoint = store.latest(name)
-    assert checkpoint is not None
-    assert 0 < sum(checkpoint.positions.values()) < 100
+    store = store_in(folder)
+    assert is_half_way(store.latest(name))
     run = GRAPHS[name](name, folder).run_to_end(store=store, resume=True)
     store.close()
     assert results(run, folder) == RIGHT[earlier][name]
 
 
-@pytest.mark.parametrize(("earlier", "name"), DIFFERENT_RESULTS)
-def test_an_uninterrupted_run_brings_out_what_it_did_in_an_earlier_version(
-    tmp_path: Path, earlier: str, name: str
-) -> None:
+@pytest.mark.costly
+@pytest.mark.parametrize("end", ["killed", "suspended"])
+def test_each_checkpoint_that_an_earlier_version_stored_is_read(version: Path, end: str, tmp_path: Path) -> None:
+    with ZipFile(version / f"{end}.zip") as packed:
+        packed.extractall(tmp_path)
+    assert RIGHT[version.name].keys() <= GRAPHS.keys()
+    for kind in ("sqlite", "folder"):
+        with closing(store_in(tmp_path / kind)) as store:
+            assert [name for name in RIGHT[version.name] if not is_half_way(store.latest(name))] == []
+
+
+@pytest.mark.parametrize("name", [name for name in GRAPHS if versions_of(name)])
+def test_an_uninterrupted_run_brings_out_what_it_did_in_an_earlier_version(tmp_path: Path, name: str) -> None:
     write_inputs(tmp_path)
-    assert results(GRAPHS[name](name, tmp_path).run_to_end(), tmp_path) == RIGHT[earlier][name]
+    found = results(GRAPHS[name](name, tmp_path).run_to_end(), tmp_path)
+    for earlier in versions_of(name):
+        assert found == RIGHT[earlier][name], earlier
 
 
 def test_every_class_and_function_that_an_earlier_version_could_store_is_found(version: Path) -> None:
