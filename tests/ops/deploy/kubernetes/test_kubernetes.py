@@ -12,7 +12,7 @@ from pydantic import SecretStr
 import streamweave_lab as sw
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.ops.deploy.config_file import read_config_file
+from streamweave_lab.ops.deploy.config_file import ConfigFile, read_config_file
 from streamweave_lab.ops.deploy.deployment import deployment_of
 from streamweave_lab.ops.deploy.kubernetes.install import install_script
 from streamweave_lab.ops.deploy.kubernetes.manifests import Kubernetes, manifests, needs_server_side
@@ -260,10 +260,15 @@ def test_dollar_signs_in_a_path_are_escaped(tmp_path):
     assert container["args"][1] == "/app/$$(HOSTNAME)/$$x.py:graph"
 
 
+def with_large_file(folder, text):
+    """The file is not read as `deploy` reads it, because the search for secrets takes seconds for each megabyte."""
+    return replace(deployed(folder), config=ConfigFile("plant.toml", text))
+
+
 @pytest.mark.parametrize(("size", "server_side"), [(250_000, False), (262_000, True), (1_048_576, True)])
 def test_a_large_configuration_is_applied_with_server_side(tmp_path, size, server_side):
     text = "schema_version = 1\n#".ljust(size, "x")
-    asked = Kubernetes(deployed(tmp_path, text), IMAGE)
+    asked = Kubernetes(with_large_file(tmp_path, text), IMAGE)
     assert ("server_side=True" in install_script(asked, tmp_path)) == server_side
     assert ["--server-side" in note for note in asked.notes()] == [True] * server_side
     assert ("--server-side" in manifests(asked)["configmap.yaml"]) == server_side
@@ -276,7 +281,7 @@ def test_letters_that_go_escapes_count_for_the_size_of_the_annotation(tmp_path):
 def test_a_configuration_larger_than_a_configmap_is_refused(tmp_path):
     text = "schema_version = 1\n#" + "é" * 600_000
     with pytest.raises(ConfigError, match="a ConfigMap holds 1,048,576"):
-        Kubernetes(deployed(tmp_path, text), IMAGE)
+        Kubernetes(with_large_file(tmp_path, text), IMAGE)
 
 
 @pytest.mark.parametrize(
