@@ -4,8 +4,13 @@ Each bullet `- **Group:** [Label](page.md), …` under the README's heading "Doc
 """
 
 import re
+from functools import cache
+from typing import Any
 
+from docutils import nodes
+from sphinx import addnodes
 from sphinx.application import Sphinx
+from sphinx.environment import BuildEnvironment
 
 CHILDREN = {
     "docs/extend/architecture": r"\]\(([\w/.]+/README)\.md\)",
@@ -41,7 +46,33 @@ def add_contents(app: Sphinx, page: str, source: list[str]) -> None:
         source[0] += toctree(*re.findall(CHILDREN[page], source[0]))
 
 
+@cache
+def without_headings(env: BuildEnvironment) -> dict[str, nodes.bullet_list]:
+    """Return the contents of each page as the sidebar shows them: its title, and the pages below it."""
+    contents = {page: whole.deepcopy() for page, whole in env.tocs.items()}
+    for titles in contents.values():
+        for title in titles:
+            if len(title) > 1:
+                title[1][:] = [*title.findall(addnodes.toctree)]
+    return contents
+
+
+def leave_headings_out(app: Sphinx, _: str, __: str, context: dict[str, Any], ___: nodes.document | None) -> None:
+    """Give the sidebar only titles. For each page, Sphinx would copy all headings of the site, and then drop them."""
+    make_sidebar = context["toctree"]
+
+    def from_titles(**options: Any) -> str:
+        whole, app.env.tocs = app.env.tocs, without_headings(app.env)
+        try:
+            return make_sidebar(**options)
+        finally:
+            app.env.tocs = whole
+
+    context["toctree"] = from_titles
+
+
 def setup(app: Sphinx) -> dict[str, bool]:
     """Called by Sphinx."""
     app.connect("source-read", add_contents)
+    app.connect("html-page-context", leave_headings_out, priority=400)  # before the theme makes its sidebar
     return {"parallel_read_safe": True}
