@@ -7,7 +7,6 @@ description of the installed package.
 import ast
 import inspect
 import sys
-import textwrap
 import typing
 from collections.abc import Iterator
 from functools import cache
@@ -198,8 +197,8 @@ def taken(function: Any) -> str | None:
 def assigned(kind: type) -> frozenset[str]:
     """The attributes that methods of a class assign to `self`."""
     try:
-        tree = ast.parse(textwrap.dedent(inspect.getsource(kind)))
-    except (OSError, TypeError, SyntaxError):  # made at run time: it has no source
+        tree = _classes(kind.__module__)[kind.__qualname__]
+    except (OSError, TypeError, KeyError):  # made at run time: it has no source
         return frozenset()
     return frozenset(
         node.attr
@@ -207,6 +206,30 @@ def assigned(kind: type) -> frozenset[str]:
         if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store)
         if isinstance(node.value, ast.Name) and node.value.id == "self"
     )
+
+
+@cache
+def _classes(module: str) -> dict[str, ast.ClassDef]:
+    """The classes of a module, by their qualified names. `inspect.getsource` would parse it anew for each."""
+    found: dict[str, ast.ClassDef] = {}
+
+    def look_into(parent: ast.AST, prefix: str) -> None:
+        for node in ast.iter_child_nodes(parent):
+            if isinstance(node, ast.ClassDef):
+                found.setdefault(prefix + node.name, node)
+                look_into(node, f"{prefix}{node.name}.")
+            elif isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+                look_into(node, f"{prefix}{node.name}.<locals>.")
+            elif not isinstance(node, ast.expr):
+                look_into(node, prefix)
+
+    look_into(_parsed(module), "")
+    return found
+
+
+@cache
+def _parsed(module: str) -> ast.Module:
+    return ast.parse(inspect.getsource(sys.modules[module]))
 
 
 def _note(kind: type, found: dict[str, type]) -> str:
@@ -251,8 +274,7 @@ def _named(name: str, module: str) -> Any:
 
 @cache
 def _imports(module: str) -> dict[str, str]:
-    tree = ast.parse(inspect.getsource(sys.modules[module]))
-    found = [node for node in ast.walk(tree) if isinstance(node, ast.ImportFrom) and node.module]
+    found = [node for node in ast.walk(_parsed(module)) if isinstance(node, ast.ImportFrom) and node.module]
     return {alias.name: str(node.module) for node in found for alias in node.names}
 
 
