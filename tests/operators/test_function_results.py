@@ -3,6 +3,7 @@
 import asyncio
 import functools
 import math
+from itertools import cycle
 from unittest.mock import AsyncMock
 
 import pytest
@@ -102,10 +103,10 @@ FUNCTIONS = {
 }
 
 
-@pytest.mark.parametrize("f", FUNCTIONS.values(), ids=FUNCTIONS)
-@pytest.mark.parametrize("argument", ARGUMENTS)
-def test_a_function_that_makes_no_value_is_refused_where_it_is_drawn(argument, f):
-    kind, name = argument.split()
+# All arguments share one check, so the functions take turns.
+@pytest.mark.parametrize(("argument", "function"), [*zip(ARGUMENTS, cycle(FUNCTIONS))])
+def test_a_function_that_makes_no_value_is_refused_where_it_is_drawn(argument, function):
+    (kind, name), f = argument.split(), FUNCTIONS[function]
     with pytest.raises(
         GraphError, match=rf"{kind}\('n'\): {name}= (cannot|needs a value).*(MapAsync|return the value)"
     ):

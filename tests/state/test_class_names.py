@@ -48,15 +48,15 @@ def test_every_class_and_function_that_programs_reach_has_a_lasting_name() -> No
     assert missing == [], "add them to FIRST_NAMES in state/class_names.py"
 
 
-@pytest.mark.parametrize("first", FIRST_NAMES)
-def test_a_first_name_leads_to_one_class_or_function_and_back(first: str) -> None:
-    module, name = f"streamweave_lab.{first}".split(":")
-    today = today_name(module, name)
-    found = resolve_name(":".join(today))
-    assert (found.__module__, found.__qualname__) == today
-    assert first_name(*today) == (module, name)
-    if _is_there(module):
-        assert getattr(import_module(module), name, found) is found, "another class has taken its first name"
+def test_a_first_name_leads_to_one_class_or_function_and_back() -> None:
+    for first in FIRST_NAMES:
+        module, name = f"streamweave_lab.{first}".split(":")
+        today = today_name(module, name)
+        found = resolve_name(":".join(today))
+        assert (found.__module__, found.__qualname__) == today, first
+        assert first_name(*today) == (module, name), first
+        if _is_there(module):
+            assert getattr(import_module(module), name, found) is found, f"another class has taken the name {first}"
 
 
 @pytest.mark.parametrize("earlier", MOVED_MODULES)
