@@ -57,7 +57,7 @@ def timed(lag=5, **options):
 BEFORE = {
     "no time": lambda: sw.Replay("rows", ROWS),
     "a watermark that is ahead": lambda: sw.Replay("rows", ROWS, time="sent"),
-    "single items": lambda: sw.Replay("rows", ROWS, every=1),
+    "single items": lambda: sw.Replay("rows", ROWS, every=0.01),  # shards commit twice in each of its seconds
     "batches": lambda: sw.Replay("rows", ROWS, time="at") >> sw.Batches("some", 64, 5) >> sw.FlatMap("each", list),
     "keys": lambda: sw.Replay("rows", ROWS) >> sw.Deduplicate("once", key="sent", within=inf),
     "columns": lambda: sw.Replay("rows", pa.Table.from_pylist(ROWS), time="sent"),

@@ -312,7 +312,7 @@ def test_a_run_to_its_end_in_virtual_time_fills_its_edges() -> None:
 
 
 def suddenly_slow() -> sw.Graph:
-    lengths = iter([0.0001] * 5_000)
+    lengths = iter([0.0003] * 1_700)
     return sw.Graph("g", numbers() >> calls(lambda: next(lengths, 0.1)) >> sw.Count("end"))
 
 

@@ -20,15 +20,18 @@ from tests.waiting import until
 uvloop = pytest.importorskip("uvloop")
 
 BLOCKING_GRAPH = """
-import asyncio, hashlib, uvloop
+import asyncio, contextlib, sqlite3, uvloop
 import streamweave_lab as sw
 
 asyncio.set_event_loop_policy(uvloop.EventLoopPolicy())
 
 def work(item):
     if item == 3:
+        holder, waiter = sqlite3.connect("locked"), sqlite3.connect("locked", timeout={seconds})
+        holder.execute("BEGIN EXCLUSIVE")
         print(type(asyncio.get_running_loop()).__module__, flush=True)
-        hashlib.pbkdf2_hmac("sha256", b"outside", b"Python", {rounds})
+        with contextlib.suppress(sqlite3.OperationalError):
+            waiter.execute("BEGIN EXCLUSIVE")  # SQLite waits in C, also through signals
 
 graph = sw.Graph("blocking", sw.Replay("rows", range(10**6), every=0.01) >> sw.ForEach("work", work))
 """
@@ -111,11 +114,11 @@ def test_a_node_that_blocks_the_loop_is_named_and_the_server_answers() -> None:
 
 
 @pytest.mark.systems
-@pytest.mark.parametrize(("rounds", "code", "said"), [(1, 0, "was drained"), (2 * 10**9, 3, "ended by force")])
+@pytest.mark.parametrize(("seconds", "code", "said"), [(0, 0, "was drained"), (600, 3, "ended by force")])
 def test_sigterm_ends_the_command_even_if_native_code_blocks_the_loop(
-    tmp_path: Path, rounds: int, code: int, said: str
+    tmp_path: Path, seconds: int, code: int, said: str
 ) -> None:
-    (tmp_path / "blocking.py").write_text(BLOCKING_GRAPH.format(rounds=rounds), encoding="utf-8")
+    (tmp_path / "blocking.py").write_text(BLOCKING_GRAPH.format(seconds=seconds), encoding="utf-8")
     command = [str(Path(sys.executable).with_name("streamweave-lab")), "run", "blocking.py:graph", "--drain-timeout=2"]
     with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:

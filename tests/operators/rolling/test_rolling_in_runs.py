@@ -72,7 +72,8 @@ def test_a_filter_that_is_drawn_after_a_failure_gets_the_bad_row(tmp_path):
 
 def test_large_state_resumes_from_checkpoints_of_its_changes(tmp_path):
     rows = [{"at": n, "key": n if n < 5000 else n % 7, "x": n / 7} for n in range(5300)]
-    graph = graph_of({"mean": sw.mean("x"), "kinds": sw.count_distinct("x")}, 30, rows, speed=1000)
+    folds = {"mean": sw.mean("x"), "kinds": sw.count_distinct("x")}
+    graph = graph_of(folds, 30, rows, speed=1000)
 
     async def main():
         run = graph.start(store=tmp_path / "state.db")
@@ -83,7 +84,8 @@ def test_large_state_resumes_from_checkpoints_of_its_changes(tmp_path):
         await run.stop()
 
     run_virtual(main())
-    assert graph.run_to_end(store=tmp_path / "state.db", resume=True)["out"].items == graph.run_to_end()["out"].items
+    resumed = graph.run_to_end(store=tmp_path / "state.db", resume=True)
+    assert resumed["out"].items == graph_of(folds, 30, rows).run_to_end()["out"].items
 
 
 def test_a_cell_that_runs_again_continues_with_the_rows_so_far():

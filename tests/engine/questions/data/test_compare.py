@@ -1,7 +1,7 @@
 """Compare marks each kind of change in a live feed, and nothing in a feed that only goes on."""
 
 import asyncio
-from itertools import islice
+from itertools import count, islice
 from random import Random
 
 import pytest
@@ -43,7 +43,7 @@ CHANGES = {
 }
 
 
-def feed(rows, every=0.005):
+def feed(rows, every):
     return sw.Graph("g", sw.Replay("rows", rows, every=every) >> sw.Count("all")).start()
 
 
@@ -52,10 +52,12 @@ def test_a_planted_change_is_marked_and_nothing_else(name):
     change, field, kind = CHANGES[name]
 
     async def look():
-        run = feed(change(row) if row["id"] > 1100 else row for row in orders())
-        before = await run.describe("rows", 5)
+        rows = (change(row) if row["id"] > 1100 else row for row in orders())
+        pages = sw.Replay("pages", ([*islice(rows, 10)] for _ in count()), every=0.05)  # cheaper than single rows
+        run = sw.Graph("g", pages >> sw.FlatMap("rows", list) >> sw.Count("all")).start()
+        before = await run.describe("rows.out", 5)
         await asyncio.sleep(1)
-        after = await run.describe("rows", 5)
+        after = await run.describe("rows.out", 5)
         await run.stop()
         return after.compare(before)
 
