@@ -11,6 +11,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.connectors import CSV
 from streamweave_lab.engine.core.runners.node import NodeRunner
+from tests.cluster.forked import forked_workers
 from tests.on_shards import warned_of_order
 
 pytestmark = pytest.mark.filterwarnings("ignore:run 'g':RuntimeWarning")
@@ -109,6 +110,7 @@ def test_a_run_warns_if_shards_keep_items_that_one_loop_finds_late(tmp_path, lag
 
 
 @pytest.mark.parametrize("options", [{}, pytest.param({"workers": 1, "shards": 3}, marks=pytest.mark.systems)])
+@forked_workers()
 def test_after_a_resume_headline_and_bars_count_the_same_items(tmp_path, options):
     (folder := tmp_path / "rows").mkdir()
     store = sw.SqliteStore(tmp_path / "state.db")

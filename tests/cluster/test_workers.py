@@ -18,6 +18,7 @@ from distributed import Client
 import streamweave_lab as sw
 from streamweave_lab.cli.main import main as cli
 from streamweave_lab.errors import GraphError, StateError
+from tests.cluster.forked import forked_workers
 from tests.messages import mentions
 from tests.waiting import until
 
@@ -90,6 +91,7 @@ def test_nothing_is_lost_or_counted_twice_when_a_worker_is_killed(tmp_path: Path
     asyncio.run(main())
 
 
+@forked_workers()
 def test_shards_of_a_killed_worker_continue_with_what_was_tuned_and_every_item_arrives_once() -> None:
     class Stamp(sw.MapAsync[int, tuple[int, int]]):
         spread = "anywhere"
@@ -141,6 +143,7 @@ def test_a_profile_on_workers_has_the_text_of_a_function_that_was_sent_without_a
     asyncio.run(main())
 
 
+@forked_workers()
 def test_a_drain_finishes_what_is_between_the_shards(tmp_path: Path) -> None:
     positions: list[int | None] = []
 
@@ -176,6 +179,7 @@ def test_a_drain_finishes_what_is_between_the_shards(tmp_path: Path) -> None:
     assert f"numbers {positions[0]:,}" in CliRunner().invoke(cli, asked).stdout
 
 
+@forked_workers()
 def test_a_source_that_is_named_like_the_end_of_an_edge_has_its_position_shown(tmp_path: Path) -> None:
     async def main() -> None:
         drawn = graph("mail", lambda _: sw.Replay("mail.receive", range(50)))

@@ -19,6 +19,7 @@ from streamweave_lab.errors import RunFailedError
 from streamweave_lab.masking.hiding import MASK
 from streamweave_lab.ops.logs.logs import log_to
 from streamweave_lab.runbooks.diagnosis.gathering import diagnose
+from tests.cluster.forked import forked_workers
 from tests.jupyter.conftest import Kernel
 
 MARK = "5f2c9a71d04b"
@@ -96,6 +97,7 @@ async def outputs_of(drawn, folder, **options):
 @pytest.mark.systems
 @pytest.mark.parametrize("options", [{}, {"workers": 1}], ids=["here", "on workers"])
 @pytest.mark.parametrize("keeps_failures", [False, True], ids=["failing", "refusing"])
+@forked_workers()
 def test_a_planted_key_is_in_no_output_and_the_sinks_have_it(tmp_path, keeps_failures, options):
     drawn, lines = graph(keeps_failures=keeps_failures), []
     with log_to(lines.append, items=True), warnings.catch_warnings(record=True) as warned:

@@ -27,6 +27,7 @@ from streamweave_lab.errors import (
     StreamweaveError,
 )
 from streamweave_lab.jupyter.extension import end_runs
+from tests.cluster.forked import forked_workers
 from tests.verbs.counting import KINDS, PATIENCE, Starter, WithVerify, arrived
 from tests.waiting import until
 
@@ -44,7 +45,7 @@ def on_a_loop(test: Callable[..., Any]) -> Callable[..., None]:
 @pytest.fixture(scope="module")
 def scheduler() -> Iterator[Callable[[], str]]:
     """One worker for all tests, started when the first one needs it."""
-    workers = cache(lambda: LocalWorkers(1))
+    workers = cache(forked_workers()(lambda: LocalWorkers(1)))
     yield cache(lambda: workers().address())
     if workers.cache_info().currsize:
         workers().close()

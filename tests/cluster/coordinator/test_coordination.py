@@ -26,6 +26,7 @@ from streamweave_lab.errors import (
     StateError,
     UnreachableError,
 )
+from tests.cluster.forked import forked_workers
 from tests.waiting import until
 
 pytestmark = pytest.mark.systems
@@ -37,7 +38,8 @@ class Settings(sw.Config):
 
 @pytest.fixture(scope="module")
 def scheduler():
-    workers = LocalWorkers(2)
+    with forked_workers():
+        workers = LocalWorkers(2)
     yield workers.address()
     workers.close()
 

@@ -19,6 +19,7 @@ from ephemeral_port_reserve import reserve
 import streamweave_lab as sw
 from streamweave_lab.cli.commands.run import run as run_command
 from streamweave_lab.cluster.local_workers import LocalWorkers
+from tests.cluster.forked import forked_workers
 from tests.postgres import PASSWORD
 from tests.waiting import wait_until
 
@@ -143,7 +144,7 @@ class Site:
 def site(tmp_path, monkeypatch):
     monkeypatch.setenv("STREAMWEAVE_TOKEN", TOKEN)
     monkeypatch.setenv("PGPASSWORD", PASSWORD)
-    with closing(LocalWorkers(1)) as workers:
+    with forked_workers(), closing(LocalWorkers(1)) as workers:
         site = Site(tmp_path, workers.address())
         yield site
         for process in site.processes:

@@ -23,6 +23,7 @@ from streamweave_lab.cluster.plan.columns_between import fields_sent
 from streamweave_lab.connectors import CSV, Parquet
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.state.codec import codec
+from tests.cluster.forked import forked_workers
 from tests.cluster.moving.stages import Journey, Stage
 from tests.promises.write_blocks import in_this_process
 from tests.stored_blocks import blocks_through_bytes
@@ -282,6 +283,7 @@ def test_a_release_that_knows_no_columns_refuses_them_and_reads_other_blocks(blo
 
 
 @pytest.mark.systems
+@forked_workers()
 def test_workers_that_are_killed_lose_and_double_no_columns(tmp_path, postgres):
     async def main():
         run = graph.start(workers=2, shards=4, store=store)

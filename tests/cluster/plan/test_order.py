@@ -17,6 +17,7 @@ import streamweave_lab as sw
 from streamweave_lab import connectors
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter.frames import summary_message
+from tests.cluster.forked import forked_workers
 from tests.operators.keyed.one_at_a_time import InOrder, Watchdog, random_rows
 
 DAY = 86_400
@@ -204,6 +205,7 @@ def test_the_cell_the_console_and_explain_show_the_warning(folder, monkeypatch, 
 
 
 @pytest.mark.systems
+@forked_workers()
 def test_workers_warn_once(folder):
     async def main():
         await job(folder, latest()).start(workers=1, shards=4).done()

@@ -17,6 +17,7 @@ import streamweave_lab as sw
 from streamweave_lab.cluster.exchange import order_watch
 from streamweave_lab.connectors import SQLiteTable
 from streamweave_lab.operators import Batches
+from tests.cluster.forked import forked_workers
 from tests.on_shards import results, warned_of_order
 
 
@@ -191,6 +192,7 @@ def test_an_item_without_a_key_is_refused_by_the_node_and_not_by_the_watch():
 
 
 @pytest.mark.systems
+@forked_workers()
 def test_workers_warn_once_for_each_node():
     first, steps = once(), Steps("steps", key="sensor")
     path = sw.Replay("rows", readings(), time="at") >> first >> sw.Latest("last", key="sensor")

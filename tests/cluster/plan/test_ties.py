@@ -8,6 +8,7 @@ import pandas as pd
 import pytest
 
 import streamweave_lab as sw
+from tests.cluster.forked import forked_workers
 from tests.cluster.plan.test_order_behind_keys import advised, all_by, chain, compared, once, readings
 from tests.on_shards import warned_of_order
 
@@ -97,6 +98,7 @@ def test_equal_times_are_warned_of_in_a_sorted_combine_latest():
 
 
 @pytest.mark.systems
+@forked_workers()
 def test_workers_warn_once_of_a_tie():
     async def main():
         run = chain(once(), *RANKING["Reduce"]("points"), rows=scores()).start(workers=2, shards=4)

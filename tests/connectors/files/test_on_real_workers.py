@@ -14,6 +14,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.connectors import JSONLines, JSONLinesFile, PostgresTable, SQLiteTable
 from streamweave_lab.errors import RunFailedError
+from tests.cluster.forked import forked_workers
 from tests.messages import wording
 from tests.waiting import until
 
@@ -65,6 +66,7 @@ async def cause(run, fault, server):
         ("postgres", ["stop", "postgres", "kill", "postgres", "kill"]),
     ],
 )
+@forked_workers()
 def test_each_line_arrives_once_in_tables_and_files(tmp_path, postgres, postgres_server, kept, faults):
     for file in range(12):
         (tmp_path / f"{file}.in").write_text("".join(f'{{"n": {n}}}\n' for n in range(file, TOTAL, 12)))

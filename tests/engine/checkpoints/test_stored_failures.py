@@ -12,6 +12,7 @@ import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.cluster.local_workers import LocalWorkers
 from streamweave_lab.testing.loop import run_virtual
+from tests.cluster.forked import forked_workers
 from tests.state.real_errors import NAMES, SECRET, fail, real_error, text_of
 
 
@@ -133,6 +134,7 @@ def test_failures_come_back_from_the_processes_of_a_map():
 
 
 @pytest.mark.systems
+@forked_workers()
 def test_failures_go_to_real_workers_pass_between_them_and_are_resumed(store, tmp_path):
     failures = [sw.Failure("step", name, real_error(name)) for name in NAMES]
 

@@ -7,6 +7,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.ops.preflight import validate
+from tests.cluster.forked import forked_workers
 
 
 def counting(n=3):
@@ -23,6 +24,7 @@ def store(tmp_path):
 @pytest.mark.parametrize(
     ("resume", "workers"), [(0, None), (None, None), pytest.param(0, 1, marks=pytest.mark.systems)]
 )
+@forked_workers()
 def test_zero_and_none_begin_anew(store, resume, workers):
     async def main():
         run = counting().start(store=store, resume=resume, workers=workers)

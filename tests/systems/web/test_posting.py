@@ -14,6 +14,7 @@ from streamweave_lab import connectors as c
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connectors.web.posting import destination
 from streamweave_lab.errors import AwayError, GraphError, RunFailedError, ServerError
+from tests.cluster.forked import forked_workers
 from tests.systems.servers.web import HANG_UP, Reply, in_turn
 from tests.systems.web.test_polling import KEY, SINCE, Table
 from tests.waiting import until
@@ -169,6 +170,7 @@ def test_a_wrong_argument_is_named(options):
 
 
 @pytest.mark.systems
+@forked_workers()
 def test_no_row_is_lost_between_two_apis_while_workers_are_killed(serve, tmp_path):
     table, inbox = Table(0, size=7, descending=True), Inbox()
     source = c.HTTP("api", c.WebServer(address=serve(table).address, token=KEY), **SINCE)

@@ -15,6 +15,7 @@ from streamweave_lab.connectors import CSVFile, JSONLinesFile, ParquetFile
 from streamweave_lab.connectors.files.write.partitioned import journal, spools
 from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.testing import Drive
+from tests.cluster.forked import forked_workers
 from tests.connectors import on_worker
 from tests.connectors.driven import kill
 from tests.connectors.files.test_on_real_workers import Slow, cause
@@ -179,6 +180,7 @@ def test_each_row_is_there_once_after_sigkill_and_resume(tmp_path):
 
 
 @pytest.mark.systems
+@forked_workers()
 def test_each_row_is_there_once_after_a_worker_was_killed(tmp_path):
     for file in range(12):
         (tmp_path / f"{file}.in").write_text("".join(f'{{"n": {n}, "k": {n % 5}}}\n' for n in range(file, 12_000, 12)))

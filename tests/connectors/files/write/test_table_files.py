@@ -18,6 +18,7 @@ from streamweave_lab.connectors.files.write.spooled.csv_file import CSVFile
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.state.store import EncodedState
 from streamweave_lab.testing import Drive
+from tests.cluster.forked import forked_workers
 from tests.connectors.driven import kill
 from tests.connectors.files.test_on_real_workers import Slow, cause
 from tests.connectors.on_worker import OnWorker, numbered, through_failures
@@ -213,6 +214,7 @@ def test_a_run_to_the_end_writes_each_row_once(each_kind, how):
 
 
 @pytest.mark.systems
+@forked_workers()
 def test_each_row_is_there_once_after_a_worker_was_killed(tmp_path, each_kind):
     for file in range(12):
         (tmp_path / f"{file}.in").write_text("".join(f'{{"n": {n}}}\n' for n in range(file, 12_000, 12)))

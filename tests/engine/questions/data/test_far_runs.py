@@ -9,6 +9,7 @@ import streamweave_lab as sw
 from streamweave_lab.cluster.plan.keys import ShardFinder
 from streamweave_lab.engine.questions.data.describe import DescribeQuestion, ExamplesQuestion
 from streamweave_lab.engine.questions.routing import answer_of
+from tests.cluster.forked import forked_workers
 from tests.http.helpers import NO_TLS, TOKEN
 from tests.waiting import until
 
@@ -38,6 +39,7 @@ async def check(run):
         await run.hot_keys("parse")
 
 
+@forked_workers()
 def test_the_looks_of_all_shards_add_up_also_for_an_attached_run():
     def from_outside(url):
         def code(path, **headers):
