@@ -4,11 +4,14 @@ A test takes the fixture `postgres` for a place of its own there, and `postgres_
 The fixtures `pgbouncer` and `pgbouncer_in_session_mode` lead to the same place through a pooler.
 """
 
+import hashlib
+import hmac
 import os
 import shutil
 import signal
 import subprocess
 import tempfile
+from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import count
@@ -35,7 +38,7 @@ class Server:
         self._programs = _programs()
         self._user = _owner_of(self.folder)
         password = self.folder / "password"
-        password.write_text(PASSWORD)
+        password.write_text(_quickly_checked(PASSWORD))
         self.port: int = reserve(host)
         how = ["--username=me", "--auth-local=trust", "--auth-host=scram-sha-256", f"--pwfile={password}"]
         subprocess.run(
@@ -123,6 +126,15 @@ class Pooler:
         self._process.kill()
         self._process.wait(60)
         shutil.rmtree(self.folder)
+
+
+def _quickly_checked(password: str) -> str:
+    """Return the password as PostgreSQL stores it, but with one round of SCRAM. Each login would compute 4,096."""
+    salt = os.urandom(16)
+    salted = hashlib.pbkdf2_hmac("sha256", password.encode(), salt, 1)
+    client, server = (hmac.digest(salted, name, "sha256") for name in (b"Client Key", b"Server Key"))
+    parts = (b64encode(each).decode() for each in (salt, hashlib.sha256(client).digest(), server))
+    return "SCRAM-SHA-256$1:{}${}:{}".format(*parts)
 
 
 def _owner_of(folder: Path) -> dict[str, Any]:
