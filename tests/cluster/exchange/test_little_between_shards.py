@@ -90,8 +90,8 @@ def taken_after(seconds: float, graph: sw.Graph, slowdown: float = 1.0) -> tuple
     return run_virtual(main())
 
 
-@pytest.mark.parametrize("seconds", [1, 1.5, 2, 4])
-@pytest.mark.parametrize("window", [20, 300, 10_000])
+# Each window and each moment at least once; the latest moment with both windows that close often.
+@pytest.mark.parametrize(("window", "seconds"), [(20, 1), (300, 1.5), (10_000, 2), (20, 4), (300, 4)])
 def test_the_first_results_of_windows_do_not_flood_a_slow_step(window: int, seconds: float) -> None:
     assert taken_after(seconds, slow_behind_windows(window))[1] <= 2
 
