@@ -74,6 +74,7 @@ def received(status: sw.Status) -> int:
     return status.node("total").items_in["in"]
 
 
+@forked_workers()
 def test_nothing_is_lost_or_counted_twice_when_a_worker_is_killed(tmp_path: Path) -> None:
     async def main() -> None:
         run = graph("killed").start(Settings(), workers=2, shards=4, store=sw.SqliteStore(tmp_path / "state.db"))

@@ -15,6 +15,7 @@ from streamweave_lab.engine import registry
 from streamweave_lab.engine.replacing import after_failure
 from streamweave_lab.errors import QueueClosedError, RunFailedError, StateError
 from streamweave_lab.testing.loop import run_virtual
+from tests.cluster.forked import forked_workers
 from tests.engine.replacing.test_hand_over import said
 from tests.waiting import until
 
@@ -261,6 +262,7 @@ def test_a_checkpoint_that_is_under_way_does_not_skip_the_failed_item(tmp_path):
 
 
 @pytest.mark.systems
+@forked_workers()
 def test_workers_continue_from_the_checkpoint_of_a_failure(tmp_path):
     def graph(f):
         tens = sw.Window("tens", lambda pane: f(sum(pane.items)), sw.Tumbling(seconds=10), key=lambda n: n % 2)
