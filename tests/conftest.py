@@ -36,6 +36,10 @@ settings.register_profile(
     suppress_health_check=[HealthCheck.too_slow],
 )
 settings.load_profile("any machine")
+# Hypothesis also draws the constants of the imported modules, so its examples would depend on the other selected tests.
+# It has no setting for that, and older versions lack the module.
+if ARE_ALWAYS_THE_SAME and (providers := sys.modules.get("hypothesis.internal.conjecture.providers")):
+    providers.is_local_module_file = lambda _: False
 
 
 @pytest.fixture(autouse=True)
