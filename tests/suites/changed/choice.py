@@ -15,6 +15,7 @@ TURNS = {
     "the first half of the runbooks": _RUNBOOKS[: len(_RUNBOOKS) // 2],
     "the second half of the runbooks": _RUNBOOKS[len(_RUNBOOKS) // 2 :],
     "the drills of services and clusters": [
+        "tests/cluster/coordinator/test_procedures.py",
         "tests/cluster/hosts",
         "tests/cluster/test_chaos.py",
         "tests/systems/kills",
