@@ -4,9 +4,11 @@ import ast
 import re
 import sys
 from contextlib import contextmanager
+from functools import cache
 from itertools import count
 from pathlib import Path
 from textwrap import dedent
+from traceback import walk_stack
 from typing import NamedTuple
 
 import pytest
@@ -47,14 +49,33 @@ class Block(NamedTuple):
 
     @property
     def names_a_graph_maker(self):
-        words = {getattr(node, "attr", None) or getattr(node, "id", None) for node in ast.walk(ast.parse(self.code))}
-        return not words.isdisjoint({"Graph", *_MAKERS[1:]})
+        return _names_a_graph_maker(ast.parse(self.code))
+
+    @property
+    def may_build_a_graph(self):
+        """Whether it names a maker of graphs, or a function of an earlier block that does."""
+        helpers = {name for each in self.prerequisites() for name in _functions_with_graphs(each.code)}
+        return self.names_a_graph_maker or bool(helpers and helpers & _words_in(ast.parse(self.code)))
 
     def prerequisites(self):
         """Return the blocks that must run first. An excerpt or a recipe stands alone."""
         if self.is_excerpt or self.page.endswith("recipes.md"):
             return []
         return [each for each in blocks_of(self.page)[: self.number - 1] if not each.is_excerpt]
+
+
+def _words_in(tree):
+    return {getattr(node, "attr", None) or getattr(node, "id", None) for node in ast.walk(tree)}
+
+
+def _names_a_graph_maker(tree):
+    return not _words_in(tree).isdisjoint({"Graph", *_MAKERS[1:]})
+
+
+@cache
+def _functions_with_graphs(code):
+    functions = (each for each in ast.parse(code).body if isinstance(each, ast.FunctionDef | ast.AsyncFunctionDef))
+    return {each.name for each in functions if _names_a_graph_maker(each)}
 
 
 def blocks_of(page):
@@ -99,18 +120,32 @@ def build(block, wanted, names, replacements):
         return run_virtual(run_cells())
 
 
-@contextmanager
 def _ending_at_graph(wanted):
-    """Count the graphs that the page itself makes, and not those of the functions that it calls."""
-    numbers, make = count(), sw.Graph.__init__
+    numbers = count()
+
+    def note(graph, _):
+        if next(numbers) == wanted:
+            raise _BuiltError(graph)
+
+    return noting_graphs(note)
+
+
+@contextmanager
+def noting_graphs(note):
+    """Call `note` with each graph that a page itself makes, and the file of the block that is running.
+
+    The graphs that functions of the package make for their own use do not count.
+    """
+    make = sw.Graph.__init__
 
     def made(graph, *paths, **options):
         make(graph, *paths, **options)
         frame, called = sys._getframe(1), "__init__"
         while frame is not None and not frame.f_code.co_filename.startswith("<cell "):
             frame, called = frame.f_back, frame.f_code.co_name
-        if frame is not None and called in _MAKERS and next(numbers) == wanted:
-            raise _BuiltError(graph)
+        if frame is not None and called in _MAKERS:
+            files = [each.f_code.co_filename for each, _ in walk_stack(frame)]
+            note(graph, next(file for file in reversed(files) if file.startswith("<cell ")))
 
     with pytest.MonkeyPatch.context() as monkeypatch:
         monkeypatch.setattr(sw.Graph, "__init__", made)

@@ -7,7 +7,7 @@ import pandas as pd
 import pytest
 
 import streamweave_lab
-from tests.manual.blocks import BLOCKS, blocks_of
+from tests.manual.blocks import BLOCKS, blocks_of, noting_graphs
 from tests.manual.cells import fits, outputs_of, run_cell
 from tests.manual.refresh import refreshed
 
@@ -17,9 +17,13 @@ each_page = pytest.mark.parametrize("page", sorted({block.page for block in BLOC
 @each_page
 @pytest.mark.usefixtures("patient_record")
 def test_the_examples_of_a_page_show_their_outputs(page):
-    shown = outputs_of(blocks_of(page))
+    files_with_graphs = set()
+    with noting_graphs(lambda _, file: files_with_graphs.add(file)):
+        shown = outputs_of(blocks_of(page))
     wrong = {str(block): text for block, text in shown.items() if not fits(block.output, text)}
     assert wrong == {}, f"if these are right, run: python -m tests.manual.refresh {page}"
+    missed = [str(block) for block in shown if block.file in files_with_graphs and not block.may_build_a_graph]
+    assert missed == [], "teach `may_build_a_graph` how these get their graphs, so that they also run with a store"
 
 
 @each_page

@@ -28,7 +28,8 @@ __all__ = ["kafka"]
 pytestmark = pytest.mark.filterwarnings("ignore::RuntimeWarning")  # some examples show a loss; losses are compared
 
 IN_THE_FIRST_SUITE = ("explore/recipes.md:9",)
-TRIED = [block for block in BLOCKS if block.names_a_graph_maker or not block.is_excerpt]
+TRIED = [block for block in BLOCKS if block.may_build_a_graph]
+"""`test_examples.py` runs the other blocks, and fails if one of them builds a graph."""
 _CHOSEN_BY_SERVERS = re.compile(r"127\.0\.0\.1:\d+|topic-\d+|(?<=headers={}, time=)[\d.]+")
 """A port, the name of a new topic, and the time at which a message of MQTT has arrived."""
 

@@ -3,6 +3,7 @@
 import json
 import sys
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from types import ModuleType, SimpleNamespace
 
@@ -47,6 +48,14 @@ class World(ExitStack):
 
     def output_of(self, node):
         return output_of(node)
+
+
+class Shorter(World):
+    """The example has thousands of items, so that a reader can watch it. Each would take a step of its own here."""
+
+    def __init__(self, whole, part, request):
+        super().__init__(request)
+        self.replacements[whole] = part
 
 
 class Plant(World):
@@ -265,15 +274,20 @@ WORLDS = {
     "explore/connectors/streams.md:1": Feed,
     "explore/connectors/web.md:1": Polled,
     "explore/connectors/web.md:5": Relay,
+    "explore/console.md:1": partial(Shorter, "sensor_readings(),", "sensor_readings().head(300),"),
+    "explore/data.md:1": partial(Shorter, "range(30_000)", "range(300)"),
     "explore/operators.md:6": Union,
     "explore/recipes.md:9": Labels,
     "explore/recipes.md:10": Model,
     "explore/recipes.md:11": ModelService,
     "explore/recipes.md:12": ModelService,
     "explore/recipes.md:13": ModelService,
+    "explore/slow-graphs.md:1": partial(Shorter, "range(5000)", "range(200)"),
     "explore/time.md:8": Silence,
+    "explore/widgets.md:1": partial(Shorter, "range(3000)", "range(100)"),
     "explore/windows.md:9": Early,
     "failures.md:1": RefusedFile,
+    "learn/tutorial.md:2": partial(Shorter, "frame,", "frame.head(800),"),  # the suspend is within the first alarm
     "operate/configuration.md:5": Plant,
     "operate/metrics.md:1": Queues,
     "operate/signals.md:1": Queues,
