@@ -28,7 +28,7 @@ def test_a_second_bundle_keeps_what_was_edited_and_renews_the_rest(tmp_path):
     for name in ("app.py", "Dockerfile"):
         (shop / name).write_text("mine")
     save(tmp_path, PLAIN)
-    said = typed(tmp_path, BUNDLE)
+    said = typed(tmp_path, BUNDLE, anew=True)
     assert (shop / "app.py").read_text() == (shop / "Dockerfile").read_text() == "mine"
     assert "shop/app.py.new" in said
     assert [file.name for file in shop.glob("*.new")] == ["app.py.new"]

@@ -1,10 +1,14 @@
 """Do what a user does: save a notebook, choose Run All, and type commands."""
 
+import atexit
 import json
 import os
+import shutil
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
+from tempfile import mkdtemp
 from textwrap import dedent
 
 ROOT = Path(__file__).parents[3]
@@ -40,8 +44,22 @@ def call(folder, *command, code=0, **variables):
     return done.stderr
 
 
-def typed(folder, line, **options):
-    """Run a command of ours, and return what it has printed on stderr."""
+@cache
+def _sharing():
+    """Return the variables with which `bundle` runs `sharing/sitecustomize.py`."""
+    folder = mkdtemp(prefix="bundles-")
+    atexit.register(shutil.rmtree, folder)
+    paths = [str(Path(__file__).with_name("sharing")), os.environ.get("PYTHONPATH")]
+    return {"SHARED_BY_BUNDLES": folder, "PYTHONPATH": os.pathsep.join(filter(None, paths))}
+
+
+def typed(folder, line, *, anew=False, **options):
+    """Run a command of ours, and return what it has printed on stderr.
+
+    `bundle` takes the wheels of an earlier one, unless it must pack them `anew`, or has a search path of its own.
+    """
+    if line.startswith("bundle ") and not anew and "PYTHONPATH" not in options:
+        options |= _sharing()
     return call(folder, Path(sys.executable).with_name("streamweave-lab"), *line.split(), **options)
 
 

@@ -18,7 +18,7 @@ def test_a_bundle_that_ends_gets_a_job_and_its_tag_follows_its_code(tmp_path):
     assert typed(tmp_path, deploy).endswith(": sh shop/kubernetes/install.sh\n")
     assert image("job").startswith("registry.example:5000/shop:")
 
-    typed(tmp_path, "bundle mine.py:graph --to shop")
+    typed(tmp_path, "bundle mine.py:graph --to shop", anew=True)
     typed(tmp_path, f"{deploy} --no-job")
     assert image("statefulset") == image("job")
 
