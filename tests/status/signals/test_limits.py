@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 import threading
+from contextlib import suppress
 from math import inf
 
 import pytest
@@ -99,6 +100,10 @@ def on_system(tmp_path, monkeypatch):
     for cached in ("_read_process", "_limited_cgroups"):
         monkeypatch.setattr(process, cached, getattr(process, cached).__wrapped__)
     monkeypatch.setattr(process, "_ROOT", tmp_path)
+    with suppress(ImportError):  # the tests themselves may run under a limit
+        import resource
+
+        monkeypatch.setattr(resource, "getrlimit", lambda _: (resource.RLIM_INFINITY,) * 2)
     return read
 
 
@@ -125,11 +130,39 @@ IN_AN_OLD_CONTAINER = {
         (IN_A_SLICE, None, ("cgroup", 200, 700)),
         (IN_A_SLICE, 300 * MB, ("dask", 100, 300)),
         (IN_AN_OLD_CONTAINER, None, ("cgroup", 150, 500)),
+        (IN_AN_OLD_CONTAINER, 470 * MB, ("cgroup", 150, 500)),  # the larger limit has less room
+        (IN_AN_OLD_CONTAINER | {"sys/fs/cgroup/memory/memory.usage_in_bytes": ""}, None, ("cgroup", 100, 500)),
+        (IN_AN_OLD_CONTAINER | {"sys/fs/cgroup/memory/memory.usage_in_bytes": MB}, None, ("cgroup", 0, 500)),
+        ({"proc/self/cgroup": "0::/a:b\n", "sys/fs/cgroup/a:b/memory.max": 300 * MB}, None, ("cgroup", 100, 300)),
     ],
 )
 def test_the_limit_of_memory_is_that_with_the_least_room(on_system, files, dask_limit, expected):
     found = on_system(LINUX | files, dask_limit)
     assert (found.limited_by, found.memory.used / MB, found.memory.most / MB) == expected
+
+
+def test_a_process_without_a_limit_still_tells_its_memory(on_system):
+    unlimited = {"proc/meminfo": "", "sys/fs/cgroup/memory/memory.limit_in_bytes": 2**63 - 4096}
+    found = on_system(LINUX | IN_AN_OLD_CONTAINER | unlimited)
+    assert (found.memory_bytes, found.memory) == (100 * MB, None)
+
+
+@pytest.mark.parametrize(("kind", "used"), [("RLIMIT_AS", 300), ("RLIMIT_DATA", 200)])
+def test_each_rlimit_has_its_own_measure(on_system, monkeypatch, kind, used):
+    resource = pytest.importorskip("resource")
+    limits = {getattr(resource, kind): 400 * MB}
+    monkeypatch.setattr(resource, "getrlimit", lambda asked: (limits.get(asked, resource.RLIM_INFINITY), 0))
+    pages = " ".join(str(size * MB // mmap.PAGESIZE) for size in (300, 100, 1, 2, 0, 200, 0))
+    found = on_system(LINUX | {"proc/self/statm": pages})
+    assert (found.limited_by, found.memory.used / MB, found.memory.most / MB) == ("rlimit", used, 400)
+
+
+def test_other_systems_allow_what_the_process_has_and_what_is_available(on_system, monkeypatch):
+    psutil = pytest.importorskip("psutil")
+    machine = psutil.virtual_memory()._replace(available=MB)
+    monkeypatch.setattr(psutil, "virtual_memory", lambda: machine)
+    found = on_system({})
+    assert (found.memory.used, found.memory.most) == (found.memory_bytes, found.memory_bytes + MB)
 
 
 def test_other_systems_need_psutil_only_for_the_memory(on_system, monkeypatch):
