@@ -9,7 +9,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import GraphError, NoEventTimeError, RunFailedError
-from streamweave_lab.testing import run_interleaved
+from streamweave_lab.testing import Drive, run_interleaved
 from tests.cluster.moving.stages import Journey, Stage
 from tests.operators.keyed.idle_model import (
     BY_EVENT_TIME,
@@ -153,6 +153,14 @@ def test_a_run_that_fails_at_an_expiry_continues_there(kind, seed, tmp_path):
         with pytest.raises(RunFailedError, match="OSError"):
             graph.run_to_end(store=store, resume=True)
     assert unordered(graph.run_to_end(store=store, resume=True)["out"].items) == unordered(expected)
+
+
+def test_an_old_item_after_a_restore_uses_its_key_at_the_watermark_of_the_snapshot():
+    node = NODES["Reduce"][0](**BY_EVENT_TIME)
+    before, after = Drive(node).advance(100), Drive(node)
+    after.node.restore(before.node.snapshot())
+    for drive in before, after:
+        assert drive.batch(rows_of(("a", 1), ("a", 101)), [1, 101]).out["out"] == [(0,), (0, 1)]
 
 
 def test_a_timer_keeps_its_key_for_whole_periods():
