@@ -1,16 +1,20 @@
 """Whether and when a Call tries again, what it warns of, and which arguments it takes."""
 
 from decimal import Decimal
+from functools import partial
 from itertools import count, pairwise
 from math import inf
 
 import httpx
+import numpy as np
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.errors import GraphError
+from streamweave_lab.errors import GraphError, NotAwaitedError
 from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.operators.calls.failures import status_of
+from streamweave_lab.operators.values import originals
+from streamweave_lab.platforms import NotInBrowserError
 from streamweave_lab.testing import Drive
 from tests.operators.calls.services import Service, answered, ended, job, told
 
@@ -63,6 +67,20 @@ def test_an_errors_function_that_raises_means_no_further_attempt_and_warns_once(
     service = failing(KeyError())
     run = ended(job(service.ask, [1, 2], attempts=2, errors=lambda error: error.response))
     assert (service.arguments, len(told(run, "call.errors_failed"))) == ([1, 2], 1)
+
+
+@pytest.mark.filterwarnings("ignore:.*has changed an item")
+@pytest.mark.parametrize(("size", "changes", "warnings"), [(1, True, 0), (50_000, False, 0), (50_000, True, 1)])
+def test_one_warning_comes_if_failed_attempts_change_items_that_are_too_large_to_copy(
+    size, changes, warnings, monkeypatch
+):
+    async def ask(row):
+        row["seen"] += changes
+        raise OSError
+
+    monkeypatch.setattr(originals, "imprint_of_items", partial(originals.imprint_of_items, max_work=100_000))
+    rows = [{"seen": 0, "pixels": np.zeros(size)} for _ in range(2)]
+    assert len(told(ended(job(ask, rows, attempts=2)), "data.item_half_done")) == warnings
 
 
 @pytest.mark.parametrize(
@@ -125,7 +143,7 @@ def test_by_default_there_is_one_call_at_a_time_and_one_attempt_and_a_batch_wait
     [
         *({"backoff": each} for each in (0.9, inf, "2")),
         *({"errors": each} for each in ((), (KeyError, int), (KeyError, "x"), "x", KeyboardInterrupt)),
-        *({name: 0} for name in ("delay", "max_delay", "wait", "concurrency")),
+        *({name: 0} for name in ("delay", "max_delay", "wait", "concurrency", "attempts")),
     ],
     ids=str,
 )
@@ -142,7 +160,12 @@ def test_the_rate_can_be_tuned_and_the_size_of_a_batch_if_there_is_one(options, 
 
 @pytest.mark.parametrize(
     ("rate", "limits", "traits", "reads"),
-    [(None, False, (), 1), (5, True, (), 1), (sw.Rate(5), True, ("paced",), 1), (sw.Rate(5, cost=len), True, ("paced",), 2)],
+    [
+        (None, False, (), 1),
+        (5, True, (), 1),
+        (sw.Rate(5), True, ("paced",), 1),
+        (sw.Rate(5, cost=len), True, ("paced",), 2),
+    ],
 )
 def test_it_declares_its_limits_and_one_result_for_each_item(rate, limits, traits, reads):
     facts = declared_facts(sw.Call("call", str, rate=rate))
@@ -167,3 +190,22 @@ def test_the_status_of_an_answer_decides_whatever_has_gone_wrong_before():
     error = answered(401)
     error.__cause__ = httpx.ReadTimeout("")
     assert not sw.transient(error)
+
+
+def test_an_error_of_the_users_own_is_judged_by_its_cause():
+    wrong_key, no_answer = KeyError(), KeyError()
+    wrong_key.__cause__, no_answer.__cause__ = answered(401), httpx.ReadTimeout("")
+    assert (status_of(wrong_key), sw.transient(wrong_key), sw.transient(no_answer)) == (401, False, True)
+
+
+def test_a_browser_has_no_threads_and_so_takes_only_async_functions(monkeypatch):
+    monkeypatch.setattr("streamweave_lab.platforms.IN_BROWSER", True)
+    sw.Call("call", Service().ask)
+    with pytest.raises(NotInBrowserError, match="async def"):
+        sw.Call("call", str)
+
+
+def test_a_forgotten_await_is_neither_retried_nor_searched_for_in_halves():
+    service = failing(NotAwaitedError("Map", "ask"))
+    ended(job(service.ask, [1, 2], batch=2, split=True, attempts=2))
+    assert service.arguments == [[1, 2]]

@@ -39,6 +39,26 @@ def test_calls_are_spread_evenly_and_catch_up_by_a_twentieth_of_a_second(paced):
     assert [ask(pacing, 0.26), ask(pacing, 0.26)] == [(1, 0.26), (0, 0.26 + SECOND / 10)]
 
 
+@pytest.mark.parametrize(
+    ("cost", "late", "catches_up"), [(float, 0.49, True), (float, 0.51, False), (None, 0.06, False)]
+)
+def test_only_costs_catch_up_by_a_twentieth_of_their_period(paced, cost, late, catches_up):
+    pacing = paced(sw.Rate("10/10s", cost=cost))
+    assert [ask(pacing, 0)[0], ask(pacing, SECOND + late)[0]] == [1, 1]
+    assert ask(pacing, SECOND + late) == (0, 2 * SECOND + (0 if catches_up else late))
+
+
+def test_a_rate_may_be_below_one_call_in_its_period(paced):
+    pacing = paced(sw.Rate(0.5))
+    assert [ask(pacing, 0), ask(pacing, 0)] == [(1, 0), (0, 2 * SECOND)]
+
+
+def test_cheap_items_follow_each_other_quickly_under_a_low_limit(paced):
+    pacing = paced(tokens("1/10s"))
+    ask(pacing, 0, 0.01)
+    assert pacing.interval == pytest.approx(SECOND / 10)
+
+
 def test_a_timer_may_come_a_moment_early(paced):
     pacing = paced(1)
     ask(pacing, 0)
@@ -132,7 +152,9 @@ def test_the_limit_that_is_named_is_the_one_that_was_last_waited_for(paced):
     assert paced(sw.Rate(2.5)).text == "2.5/s"
 
 
-@pytest.mark.parametrize(("calls", "until"), [(1, SECOND / 2), (2, SECOND), (3, 1.5 * SECOND / 0.9), (6, 3.17 * SECOND)])
+@pytest.mark.parametrize(
+    ("calls", "until"), [(1, SECOND / 2), (2, SECOND), (3, 1.5 * SECOND / 0.9), (6, 3.17 * SECOND)]
+)
 def test_a_rate_is_reached_while_the_last_calls_have_used_nine_tenths_of_it(paced, calls, until):
     pacing = paced(2)
     assert all(ask(pacing, n * SECOND / 2)[0] for n in range(calls))
@@ -146,3 +168,9 @@ def test_shards_share_a_rate_and_take_turns_by_the_time_of_day(clock, shards):
     turns = [sorted(shards).index(shard) or len(shards) for shard in shards]
     assert [pace.due(0.25, 1, None) for pace in paces] == pytest.approx([turn * SECOND for turn in turns])
     assert [pace.interval for pace in paces] == pytest.approx([len(shards) * SECOND] * len(shards))
+
+
+def test_a_shard_that_catches_up_stays_within_its_share(clock):
+    pace = Pace(clock, 2, Placement(0, frozenset({0, 1}), 0))
+    pace.note_call(pace.due(0, 1, None) + 0.04, 1)
+    assert pace.due(0.04, 1, None) == pytest.approx(SECOND + 0.04)

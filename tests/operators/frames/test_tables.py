@@ -1,18 +1,24 @@
 """Which tables the function of a MapBatches gets, and what becomes of those that it returns."""
 
+import sys
+from dataclasses import make_dataclass
 from datetime import UTC, datetime, timedelta, timezone
 
 import numpy as np
 import pandas as pd
 import polars as pl
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.errors import GraphError
+from streamweave_lab.columns.batch import Columns
+from streamweave_lab.columns.copied import ArrowBlock
+from streamweave_lab.errors import GraphError, MissingExtraError, RunFailedError
 from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.operators.frames import calls, map_batches
 from streamweave_lab.testing import Drive
+from streamweave_lab.testing.loop import run_virtual
 
 
 def driven(f, *batches, **options):
@@ -79,7 +85,9 @@ def test_a_table_has_a_limited_number_of_fields(monkeypatch):
 @pytest.mark.parametrize(
     ("values", "kinds"),
     [
-        ([1, 2.5, np.int64(3)], None),
+        ([1, 2.5, np.int64(3), np.float64(4)], None),
+        (["x", float("nan")], None),
+        ([np.ones(2), np.ones(2)], None),
         ([datetime(2024, 1, 1, tzinfo=UTC), None, pd.Timestamp("2024-01-02", tz=UTC)], None),
         ([datetime(2024, 1, 1, tzinfo=UTC), datetime(2024, 1, 1)], "separate"),
         ([b"x", "x"], "separate"),
@@ -89,8 +97,17 @@ def test_a_table_has_a_limited_number_of_fields(monkeypatch):
 def test_rows_share_a_table_only_if_arrow_changes_none_of_their_values(values, kinds):
     sizes = []
     drive = driven(lambda table: sizes.append(len(table)) or table, rows(*values))
-    assert sizes == {None: [3], "separate": [1, 1], "int": []}[kinds]
+    assert sizes == {None: [len(values)], "separate": [1, 1], "int": []}[kinds]
     assert ["cannot hold the int in" in str(each.error) for each in drive.failures] == [True] * (kinds == "int")
+
+
+def test_nan_of_numpy_is_a_missing_value_too():
+    assert tables_for(rows(np.float64("nan"), 1.5))[0]["a"].to_pylist() == [None, 1.5]
+
+
+def test_objects_become_rows():
+    point = make_dataclass("Point", ["a"])
+    assert driven(lambda table: table, [point(1), point(2)]).out["out"] == rows(1, 2)
 
 
 def test_pandas_gets_floats_for_an_empty_column_and_its_own_types_only_for_gaps():
@@ -108,9 +125,11 @@ def test_polars_gets_times_in_their_zone_if_it_has_that_and_the_rows_keep_it(min
     assert repr(drive.out["out"]) == repr([{"a": at, "hour": hour}])
 
 
-def test_a_map_column_passes_through_pandas():
+def test_a_map_column_passes_through_pandas(tmp_path):
     table = pa.table({"a": pa.array([[("x", 1)], []], pa.map_(pa.string(), pa.int64()))})
-    assert on_columns(lambda frame: frame, table, format="pandas")["out"].items == table.to_pylist()
+    pq.write_table(table, tmp_path / "a.parquet")
+    path = sw.connectors.Parquet("rows", tmp_path / "a.parquet") >> sw.MapBatches("it", lambda frame: frame)
+    assert sw.Graph("g", path >> sw.Collect("out")).run_to_end()["out"].items == table.to_pylist()
 
 
 def test_nan_in_a_column_is_a_missing_value_and_periods_become_texts():
@@ -142,18 +161,63 @@ def test_a_function_may_reuse_its_buffer_for_the_next_call():
     assert run["out"].items == rows(*range(0, 1000, 2))
 
 
-def test_columns_stay_columns_and_may_be_many_in_one_call():
+def test_columns_may_be_many_in_one_call():
     sizes = []
     node = sw.MapBatches("it", lambda table: sizes.append(len(table)) or table, format="arrow")
     path = sw.Replay("rows", pa.table({"a": range(20_000)})) >> node >> sw.Count("out")
-    status = sw.Graph("g", path).run_to_end().status()
-    assert (max(sizes) > 4096, status.node("it").on_columns, status.node("out").on_columns) == (True, True, True)
+    sw.Graph("g", path).run_to_end()
+    assert max(sizes) > 4096
+
+
+def columns(*values):
+    return Columns(ArrowBlock(len(values), {"a": pa.array(values)}, {}))
+
+
+@pytest.mark.parametrize(("last", "kind"), [(columns(3), Columns), (rows(3), list)])
+def test_the_results_for_columns_are_columns_so_that_later_nodes_stay_fast(last, kind):
+    def with_copy(table):
+        return table.append_column("b", table["a"])
+
+    table_calls = calls.TableCalls(sw.MapBatches("it", with_copy, format="arrow", batch=2))
+    out, _ = table_calls.outcome(with_copy, [columns(1, 2), last], ends_at_error=False)
+    assert (type(out), [*out]) == (kind, [{"a": n, "b": n} for n in (1, 2, 3)])
+
+
+def test_the_search_for_bad_rows_ends_when_the_run_is_stopped():
+    def stop(table):
+        sizes.append(len(table))
+        table_calls.is_stopped = True
+        raise ValueError
+
+    sizes, table_calls = [], calls.TableCalls(sw.MapBatches("it", stop, format="arrow"))
+    table_calls.outcome(stop, [rows(1, 2, 3)], ends_at_error=False)
+    assert sizes == [3]
+
+
+@pytest.mark.parametrize("time", [None, "a"])
+def test_a_run_that_fails_at_its_last_row_continues_with_that_row(time):
+    def graph(f):
+        path = sw.Replay("rows", rows(1, 2, 3), time=time) >> sw.MapBatches("it", f, format="arrow")
+        return sw.Graph("g", path >> sw.Collect("out"))
+
+    async def main():
+        with pytest.raises(RunFailedError, match="'a': 3"):
+            await graph(lambda table: table if 3 not in table["a"].to_pylist() else 1 / 0).start().done()
+        run = graph(lambda table: table.append_column("new", table["a"])).start(resume=True)
+        await run.done()
+        return run["out"].items
+
+    assert run_virtual(main()) == [{"a": 1}, {"a": 2}, {"a": 3, "new": 3}]
 
 
 @pytest.mark.parametrize(
     ("column", "refused"),
-    [(pa.array([[1], [2, 3]]), 0), (pa.array([0, 2**60], pa.timestamp("us")), 1)],
-    ids=["lists", "a time beyond the year 9999"],
+    [
+        (pa.array([[1], [2, 3]]), 0),
+        (pa.array([0, 2**60], pa.timestamp("us")), 1),
+        (pa.array([[0], [2**60]], pa.list_(pa.timestamp("us"))), 1),
+    ],
+    ids=["lists", "a time beyond the year 9999", "such a time in a list"],
 )
 def test_a_result_that_columns_cannot_hold_becomes_rows_and_one_that_python_cannot_hold_is_refused(column, refused):
     run = on_columns(lambda table: pa.table({"b": column.take(table["a"])}), pa.table({"a": [0, 1]}))
@@ -175,6 +239,12 @@ def backwards(table):
         (backwards, 16, lambda n: {"a": n, "b": -n}, True),
         (backwards, 16, lambda n: {"a": n, "b": -n, "tags": [n]}, True),
         (lambda table: backwards(table).append_column("c", [range(16)]), 16, lambda n: {"a": n, "b": -n}, True),
+        (
+            lambda table: backwards(table).set_column(2, "c", [["x"] * 16]),
+            16,
+            lambda n: {"a": n, "b": -n, "c": 0},
+            True,
+        ),
         (backwards, 16, lambda n: {"a": n, "b": 0}, False),  # it may have calculated 15 - a
         (swapped, 15, lambda n: {"a": n, "b": 14 - n}, False),
         (swapped, 16, lambda n: {"a": n, "b": 15 - n, "id": n}, False),
@@ -217,6 +287,13 @@ def test_a_library_that_is_not_installed_is_named_and_arrow_needs_none(monkeypat
     sw.MapBatches("it", len, format="arrow")
     with pytest.raises(GraphError, match="needs the package polars"):
         sw.MapBatches("it", len, format="polars")
+
+
+def test_without_the_extra_for_tables_the_node_is_refused_at_once(monkeypatch):
+    monkeypatch.delitem(sys.modules, calls.__name__)
+    monkeypatch.setitem(sys.modules, "pyarrow", None)
+    with pytest.raises(MissingExtraError, match="tables"):
+        sw.MapBatches("it", len, format="arrow")
 
 
 def test_a_batch_is_a_whole_number():

@@ -144,3 +144,7 @@ def test_the_longest_allowed_silence_counts(one, other):
 
 def test_a_simulated_clock_gives_an_age_to_times_that_are_no_dates():
     assert (age_of(20, 50), age_of(TODAY, 50), age_of(float("-inf"), 50)) == (30, None, None)
+
+
+def test_data_from_the_future_has_no_negative_age():
+    assert age_of(TODAY + 5, TODAY) == 0

@@ -84,6 +84,20 @@ def test_growth_counts_from_15_s_on(seconds, is_lasting):
     status = keeping().trend(seconds, lambda t: {"it": state(100 + 4 * t, MB, **FOR_EVER)})
     assert status.node("it").state_growth == (4 * MB * 3600 if is_lasting else None)
     assert [(each.limit, each.seconds_left) for each in status.findings] == [(None, None)] * is_lasting
+    small = keeping().trend(seconds, lambda t: {"it": state(100 + 4 * t)})
+    assert small.node("it").state_growth == (400 * 3600 if is_lasting else None)
+
+
+def test_a_state_that_fills_the_memory_within_seconds_is_found_after_four():
+    assert causes(keeping().trend(4, leak(20, keys=100))) == ["growing state"]
+
+
+@pytest.mark.parametrize("fields", [{}, FOR_EVER])
+def test_the_growth_of_a_state_is_that_of_its_longest_trend(fields):
+    watch = keeping()
+    watch.trend(256, lambda t: {"it": state(1000 + t, MB, **fields)})
+    status = [watch.look(8, it=state(1000 + n, MB, **fields)) for n in (16, 32, 48, 64)][-1]
+    assert status.node("it").state_growth == MB * 3600
 
 
 def test_a_node_that_never_forgets_stays_found_when_the_limit_is_far_again():
@@ -119,8 +133,9 @@ def test_a_state_is_harmless_if_its_keys_expire_or_the_input_ends_before_the_lim
     assert status.node("it").state_growth == (3.6 * MB if is_found or keeps_for == inf else None)
 
 
-def test_a_node_that_declares_no_expiry_is_taken_to_keep_its_entries():
-    assert causes(around(sw.Map("it", abs)).trend(100, leak(400))) == ["growing state"]
+@pytest.mark.parametrize("node", [sw.Map("it", abs), sw.Reduce("it", sw.count(), key="id")], ids=repr)
+def test_a_node_that_declares_no_expiry_is_taken_to_keep_its_entries(node):
+    assert causes(around(node).trend(100, leak(400))) == ["growing state"]
 
 
 @pytest.mark.parametrize("fields", [{"state_bytes": None}, {"state_keys": None}, {"state": "ended"}])
@@ -198,6 +213,19 @@ def test_a_node_that_never_forgets_is_told_which_limit_comes_first(most, limit, 
     assert seconds_left(status) == pytest.approx([None, 300] if limit == "hold" else [400, 500])
 
 
+def test_a_far_hold_gets_the_forecast_of_the_state_that_fills_it():
+    status = keeping().trend(100, lambda t: leak(each=MB, **FOR_EVER)(t) | {"limits": (hold(10_000 + 10 * t, 10**5),)})
+    assert seconds_left(status) == [pytest.approx(9000)]
+
+
+def test_a_process_whose_memory_is_unknown_does_not_hide_the_others():
+    def at(t):
+        known = memory(MB + 1000 * t, 1_400_000)
+        return known | {"processes": (*known["processes"], ProcessStatus("there:1", None, 0.0))}
+
+    assert causes(around().trend(100, at)) == ["near limit"]
+
+
 def test_a_hold_that_counts_something_else_or_stays_as_it_is_is_no_limit_for_the_state():
     assert not keeping().trend(100, leak(**FOR_EVER), limits=(hold(80, 100, "item"),)).findings
 
@@ -211,7 +239,8 @@ def test_a_hold_that_counts_something_else_or_stays_as_it_is_is_no_limit_for_the
 
 
 @pytest.mark.parametrize(
-    ("name", "unit", "begins"), [("hold", "key", 900), ("files", "file", 900), ("memory", "byte", 850), ("disk", "byte", 950)]
+    ("name", "unit", "begins"),
+    [("hold", "key", 900), ("files", "file", 900), ("memory", "byte", 850), ("disk", "byte", 950)],
 )
 def test_a_limit_is_near_from_its_level_on_until_it_is_5_percent_emptier(name, unit, begins):
     watch, uses = around(), (begins - 1, begins, begins - 49, begins - 51, begins - 1)
@@ -228,7 +257,9 @@ def test_over_a_gigabyte_is_ample_room(room, unit, is_near):
 
 def test_a_full_limit_is_told_with_its_remedy_and_for_memory_with_the_largest_state():
     states = {"feed": {"state_bytes": 1}, "it": state(20_000), "out": state(10)}
-    assert sentence(keeping().look(limits=(hold(95, 100),), **states)) == "it: its hold is at 95% of 100 keys; raise hold="
+    assert (
+        sentence(keeping().look(limits=(hold(95, 100),), **states)) == "it: its hold is at 95% of 100 keys; raise hold="
+    )
     assert sentence(keeping().look(**memory(9 * MB, 10 * MB, remedy=""))) == "memory is at 90% of 10.0 MB"
     text = sentence(keeping().look(**memory(9 * MB, 10 * MB), **states))
     assert text == "memory is at 90% of 10.0 MB; it has the largest state, 2.0 MB; buy more"
@@ -269,7 +300,10 @@ def test_a_limit_that_was_near_stays_so_when_it_is_a_little_further():
     watch = around()
     watch.trend(40, filling("files", 200))
     text = sentence(watch.look(10, **filling("files", 610)(10)))
-    assert text == "its list of files is at 63% of 1,610 files, and grows by 3,600 files an hour; it is full in about 10 min"
+    assert (
+        text
+        == "its list of files is at 63% of 1,610 files, and grows by 3,600 files an hour; it is full in about 10 min"
+    )
 
 
 def test_a_limit_that_is_exceeded_has_no_time_left():

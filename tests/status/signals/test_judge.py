@@ -114,6 +114,12 @@ def test_a_peak_over_a_floor_that_no_longer_rises_is_no_trend():
     assert course.follow(64.5, 64.5) == []
 
 
+def test_a_trend_ends_within_its_newest_period_if_the_figure_stands_still():
+    course = Course()
+    assert [course.follow(at, at) for at in range(0, 65, 16)][-1]
+    assert course.follow(79, 64) == []
+
+
 def test_a_period_counts_with_its_lowest_value():
     course = Course()
     for at in range(0, 64, 16):

@@ -141,6 +141,12 @@ def test_the_limit_of_memory_is_that_with_the_least_room(on_system, files, dask_
     assert (found.limited_by, found.memory.used / MB, found.memory.most / MB) == expected
 
 
+def test_a_reading_leaves_no_file_open(on_system):
+    psutil = pytest.importorskip("psutil")
+    on_system(LINUX | IN_A_SLICE)
+    assert not [file for file in psutil.Process().open_files() if file.path.startswith(str(process._ROOT))]
+
+
 def test_a_process_without_a_limit_still_tells_its_memory(on_system):
     unlimited = {"proc/meminfo": "", "sys/fs/cgroup/memory/memory.limit_in_bytes": 2**63 - 4096}
     found = on_system(LINUX | IN_AN_OLD_CONTAINER | unlimited)

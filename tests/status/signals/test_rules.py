@@ -4,7 +4,13 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.status.document import CheckpointStatus, ShardStatus
-from streamweave_lab.status.signals.rule_counts import BrokenItem, RuleStatus, added_rules, continued_rule, most_examples
+from streamweave_lab.status.signals.rule_counts import (
+    BrokenItem,
+    RuleStatus,
+    added_rules,
+    continued_rule,
+    most_examples,
+)
 from streamweave_lab.status.signals.rules import finding_of, has_worsened
 from tests.status.signals.looks import around, causes
 
@@ -135,7 +141,10 @@ def test_a_rule_has_up_to_five_examples_and_a_node_about_fifty():
 
 
 def test_the_rules_of_shards_add_up_with_the_worst_latest_share_and_the_newest_examples():
-    one, other = RuleStatus("even", 1, 10, 4, 0.5, examples(6, 3, 1)), RuleStatus("even", 1, 5, 3, 0.7, examples(5, 4, 2))
+    one, other = (
+        RuleStatus("even", 1, 10, 4, 0.5, examples(6, 3, 1)),
+        RuleStatus("even", 1, 5, 3, 0.7, examples(5, 4, 2)),
+    )
     assert added_rules([[one], [other]]) == (RuleStatus("even", 1, 15, 7, 0.5, examples(6, 5, 4, 3, 2)),)
     assert added_rules([[one]]) == (one,)
 
