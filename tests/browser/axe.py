@@ -9,13 +9,15 @@ if TYPE_CHECKING:
     from playwright.sync_api import Page
 
 _AXE = Path(__file__).parents[2] / "frontend" / "node_modules" / "axe-core" / "axe.min.js"
-_RUN = """async selector => (await axe.run(selector, { resultTypes: ["violations"] })).violations.flatMap(
+_RUN = """async ([selector, options]) => (await axe.run(selector, options)).violations.flatMap(
     ({ id, nodes }) => nodes.map(node => `${id}: ${node.html.slice(0, 200)}: ${node.failureSummary}`))"""
+# By default axe also copies every style sheet of the page, which only a rule that is turned off would read.
+_OPTIONS = {"resultTypes": ["violations"], "preload": {"assets": ["media"]}}
 
 
 def findings(page: Page, selector: str = ".sw-console") -> list[str]:
     """Return a line for each element in `selector` that breaks a rule."""
     if not page.evaluate("() => 'axe' in globalThis"):
         page.add_script_tag(path=_AXE)
-    found: list[str] = page.evaluate(_RUN, selector)
+    found: list[str] = page.evaluate(_RUN, [selector, _OPTIONS])
     return found
