@@ -1,6 +1,6 @@
 """The console in a page without Jupyter, which a test feeds with any Status: quick, and each number can be chosen.
 
-with a_browser() as browser, BarePage(artifacts, browser) as page:
+with a_browser() as browser, BarePage(artifacts, browser.new_page()) as page:
     page.open(status)
     page.show(later)                  # as the kernel would, at most one message
     assert page.text(".sw-facts") == "running · up 5 s"
@@ -16,12 +16,13 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.jupyter import assets, frames
 from streamweave_lab.jupyter.feed import Feed
 from tests.browser.cells import DRAWN, open_tab
+from tests.browser.notebook import TAKES_SCREENSHOTS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from playwright.sync_api import Browser, Locator
+    from playwright.sync_api import ConsoleMessage, Error, Locator, Page
 
     from streamweave_lab import Status
 
@@ -46,22 +47,25 @@ _OPEN = """async ({ module, style, topology, present, history }) => {
 
 
 class BarePage:
-    """One page of `browser`, from `with` to its end."""
+    """A document in `page`, from `with` to its end. Then the page is empty, and can serve the next test."""
 
-    def __init__(self, artifacts: Path, browser: Browser) -> None:
+    def __init__(self, artifacts: Path, page: Page) -> None:
+        self.page = page
         self.problems: list[str] = []
         """Console errors and uncaught errors since `open`."""
         self._artifacts = artifacts
-        self._browser = browser
 
     def __enter__(self) -> BarePage:
-        self.page = self._browser.new_page(viewport={"width": 1200, "height": 1400})
-        self.page.on("pageerror", lambda error: self.problems.append(str(error.stack or error)))
-        self.page.on("console", lambda said: self.problems.append(said.text) if said.type == "error" else None)
+        self.page.set_viewport_size({"width": 1200, "height": 1400})
+        self.page.on("pageerror", self._on_error)
+        self.page.on("console", self._on_console)
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.page.close()
+        self.page.remove_listener("pageerror", self._on_error)
+        self.page.remove_listener("console", self._on_console)
+        self.page.mouse.move(0, 0)  # else it would hover over whatever the next test draws there
+        self.page.goto("about:blank")
 
     def open(self, status: Status) -> None:
         """Show the console of this run, as a page that begins to look gets it."""
@@ -112,9 +116,16 @@ class BarePage:
         return self.find(selector, **having).first.inner_text().replace("\u202f", " ")
 
     def screenshot(self, name: str) -> None:
-        """Keep what is seen now as `<artifacts>/<name>.png`."""
-        self._artifacts.mkdir(parents=True, exist_ok=True)
-        self.page.screenshot(path=self._artifacts / f"{name}.png", full_page=True)
+        """With SCREENSHOTS=1, keep what is seen now as `<artifacts>/<name>.png`."""
+        if TAKES_SCREENSHOTS:
+            self.page.screenshot(path=self._artifacts / f"{name}.png", full_page=True)
+
+    def _on_error(self, error: Error) -> None:
+        self.problems.append(str(error.stack or error))
+
+    def _on_console(self, said: ConsoleMessage) -> None:
+        if said.type == "error":
+            self.problems.append(said.text)
 
     def _drawn(self) -> None:
         self.page.evaluate(DRAWN)

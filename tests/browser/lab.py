@@ -7,7 +7,7 @@
         book.wait(1)                                     # … until it has finished
         assert book.text(1) == "42"                      # text/plain and streams of a cell's outputs
         book.cell(1).locator("button", has_text="Drain").click()     # playwright from here on
-        book.screenshot("drain")                         # <artifacts>/drain.png
+        book.screenshot("drain")                         # <artifacts>/drain.png, if SCREENSHOTS=1
         book.save(); book.reload()                       # the page, not the kernel
         second = lab.look(book)                          # the same notebook in a second browser
         book.theme("dark")
@@ -59,10 +59,10 @@ _WIDTH = 1360
 
 
 @contextmanager
-def a_browser() -> Iterator[Browser]:
+def a_browser(*flags: str) -> Iterator[Browser]:
     """A Chromium, from `with` to its end. Meanwhile this thread has an event loop, and cannot run another."""
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=CHROMIUM or None, args=FLAGS)
+        browser = playwright.chromium.launch(executable_path=CHROMIUM or None, args=[*FLAGS, *flags])
         yield browser
         browser.close()
 
@@ -85,7 +85,8 @@ class Lab:
         self.root.mkdir(parents=True, exist_ok=True)
         self.artifacts.mkdir(parents=True, exist_ok=True)
         self._decline_news()
-        self._spare_the_build_check()
+        self._spare_the_page()
+        self._spare_the_kernels()
         self.url = f"http://127.0.0.1:{reserve()}"
         self._log = (self._folder / "jupyter.log").open("wb")
         self._server = subprocess.Popen(
@@ -200,13 +201,24 @@ class Lab:
             *("--ip=127.0.0.1", f"--port={port}", f"--IdentityProvider.token={self._token}"),
             *(f"--ServerApp.root_dir={self.root}", "--JupyterNotebookApp.expose_app_in_browser=True"),
             *("--LabApp.check_for_updates_class=jupyterlab.NeverCheckForUpdate", "--LabApp.news_url="),
+            "--LanguageServerManager.autodetect=False",  # the search starts npm
         ]
 
-    def _spare_the_build_check(self) -> None:
-        """Keep the server from reading all extensions whenever a page is loaded."""
+    def _spare_the_page(self) -> None:
+        """Leave out the check that reads all extensions at each load, and the animated logo, which software paints."""
         settings = self._folder / "config" / "labconfig"
         settings.mkdir(parents=True, exist_ok=True)
-        (settings / "page_config.json").write_text('{"buildAvailable": false, "buildCheck": false}')
+        without_logo = {"disabledExtensions": {"@jupyterlab/apputils-extension:splash": True}}
+        page = {"buildAvailable": False, "buildCheck": False, **without_logo}
+        (settings / "page_config.json").write_text(json.dumps(page))
+
+    def _spare_the_kernels(self) -> None:
+        """Keep kernels from searching their modules for garbage, which they do several times when they end."""
+        profile = self._folder / "ipython" / "profile_default"
+        profile.mkdir(parents=True, exist_ok=True)
+        (profile / "ipython_kernel_config.py").write_text(
+            "import atexit, gc\ngc.freeze()\natexit.register(gc.freeze)\n"
+        )
 
     def _decline_news(self) -> None:
         settings = self._folder / "settings" / "@jupyterlab" / "apputils-extension"

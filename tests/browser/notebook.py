@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from typing import TYPE_CHECKING, Any
 
@@ -12,6 +13,8 @@ if TYPE_CHECKING:
     from playwright.sync_api import ConsoleMessage, Locator, Page
 
 THEMES = {"light": "JupyterLab Light", "dark": "JupyterLab Dark", "contrast": "JupyterLab Dark High Contrast"}
+TAKES_SCREENSHOTS = os.environ.get("SCREENSHOTS") == "1"
+"""They are only for people to look at, and each takes up to a second."""
 
 _NOTEBOOK = "window.jupyterapp.shell.currentWidget.content"
 _CELLS = f"{_NOTEBOOK}.widgets"
@@ -138,11 +141,12 @@ class Notebook:
         self.page.wait_for_function("name => document.body.dataset.jpThemeName === name", arg=THEMES[name])
         self._wait_for_the_curtain()
 
-    def screenshot(self, name: str, of: Locator | None = None) -> Path:
-        """Keep what is seen now as `<artifacts>/<name>.png`: the page, or one element of it."""
-        path = self._artifacts / f"{name}.png"
-        (of or self.page).screenshot(path=path)
-        return path
+    def screenshot(self, name: str, of: Locator | None = None) -> None:
+        """With SCREENSHOTS=1, keep what is seen now as `<artifacts>/<name>.png`: the page, or one element of it."""
+        if of is not None:  # so that the test goes on from the same place, with or without the picture
+            of.scroll_into_view_if_needed()
+        if TAKES_SCREENSHOTS:
+            (of or self.page).screenshot(path=self._artifacts / f"{name}.png")
 
     def close(self) -> None:
         """Close this window; its kernel goes on."""
@@ -180,7 +184,11 @@ class Notebook:
         self._wait_for_the_curtain()
 
     def _wait_for_the_curtain(self) -> None:
-        self.page.wait_for_function("() => !document.getElementById('jupyterlab-splash')")
+        """Wait for the theme. Jupyter hides all for a moment when that has come, and a site shows its logo."""
+        self.page.wait_for_function(
+            """() => document.body.dataset.jpThemeName && !window.jupyterapp.shell.isHidden
+                && !document.getElementById("jupyterlab-splash")"""
+        )
 
     def _on_console(self, message: ConsoleMessage) -> None:
         if message.type == "error":

@@ -137,7 +137,7 @@ def test_lesson_1_opens_by_itself_and_its_chart_moves_and_drain_ends_a_waiting_c
 
 def watch_it_move(book: Notebook, chart: Locator) -> None:
     expect(chart.locator(".bk-Legend").last).to_contain_text("fridge")
-    before = book.screenshot("binder-chart-before", of=chart).read_bytes()
+    before = chart.screenshot()
     for _ in range(3):
         expect(top := chart.locator(".sw-sink-top")).not_to_have_text(top.text_content() or "")
-    assert book.screenshot("binder-chart-after", of=chart).read_bytes() != before
+    assert chart.screenshot() != before

@@ -70,6 +70,7 @@ def test_a_reader_sees_the_ranking_and_refused_items_and_takes_a_change_back(lab
         moves(console.locator(".sw-tile", has_text="Throughput").locator(".sw-note"))
 
     both_are_live()
+    book.page.emulate_media(reduced_motion="reduce")  # the bars have slid; software would paint them all the time
     console.locator(".sw-node[data-name=parse]").click()
     console.locator(".sw-drawer [data-tab=Refused]").click()
     says(console.locator(".sw-drawer"), "was cancelled")
@@ -109,4 +110,5 @@ def test_a_reader_sees_the_ranking_and_refused_items_and_takes_a_change_back(lab
     assert (told["state"], told["least"], told["in"], told["ranking"]) == ("stopped", 15, shown_in, airlines)
     assert refused == [f"{told['errors']:,}", "0 late · 0 dropped"]
     assert book.problems == []
+    book.page.emulate_media(reduced_motion="no-preference")  # the next test gets this page
     book.shut_down()

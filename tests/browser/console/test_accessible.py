@@ -9,15 +9,12 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.browser.axe import findings
-from tests.browser.bare import BarePage
 from tests.browser.cells import live, open_tab
 from tests.browser.console.test_shards import START, seen
-from tests.browser.lab import REPOSITORY
 from tests.status.example import on_cluster
 
 if TYPE_CHECKING:
-    from playwright.sync_api import Browser
-
+    from tests.browser.bare import BarePage
     from tests.browser.lab import Lab
 
 pytestmark = pytest.mark.browser
@@ -57,15 +54,14 @@ def test_the_console_of_the_quickstart_has_no_findings(lab: Lab) -> None:
 
 @pytest.mark.one_case_in(3)
 @pytest.mark.parametrize(("theme", "width"), [("light", 480), ("dark", 800), ("dark-high-contrast", 2200)])
-def test_a_cluster_in_trouble_with_an_open_dialog_has_no_findings(browser: Browser, theme: str, width: int) -> None:
+def test_a_cluster_in_trouble_with_an_open_dialog_has_no_findings(page: BarePage, theme: str, width: int) -> None:
     broken = on_cluster("running", "missing", "starting", versions=(3, 3, 2), heard_at=START + 160)
     themes = Path(sys.prefix, "share", "jupyter", "lab", "themes", "@jupyterlab")
-    with BarePage(Path(REPOSITORY, "artifacts"), browser) as page:
-        page.page.set_viewport_size({"width": width, "height": 900})
-        page.page.add_style_tag(path=themes / f"theme-{theme}-extension" / "index.css")
-        page.open(seen(ready=False, reasons=("quorum lost",), causes=("quorum",), **broken))
-        page.find("[data-do='drain']").click()
-        page.tab("Shards").locator("tr[data-trouble]").wait_for()
-        page.find("[data-do='more']").click()
-        page.screenshot(f"trouble-{theme}")
-        assert findings(page.page) == []
+    page.page.set_viewport_size({"width": width, "height": 900})
+    page.page.add_style_tag(path=themes / f"theme-{theme}-extension" / "index.css")
+    page.open(seen(ready=False, reasons=("quorum lost",), causes=("quorum",), **broken))
+    page.find("[data-do='drain']").click()
+    page.tab("Shards").locator("tr[data-trouble]").wait_for()
+    page.find("[data-do='more']").click()
+    page.screenshot(f"trouble-{theme}")
+    assert findings(page.page) == []

@@ -11,6 +11,7 @@ from playwright.sync_api import expect
 from tests.browser.axe import findings
 from tests.browser.cells import live, open_tab
 from tests.browser.lab import REPOSITORY
+from tests.browser.notebook import TAKES_SCREENSHOTS
 from tests.jupyter.plant import SECRET
 from tests.jupyter.runs import HOSTILE, Limits, sieve
 
@@ -49,7 +50,8 @@ def read_report(browser: Browser, file: Path, picture: str) -> str:
         page.on("request", lambda asked: asked.url.startswith("http") and problems.append(asked.url))
         page.goto(file.as_uri())
         expect(page.locator(".bk-Figure")).to_have_count(page.locator("figure").count(), timeout=LONG)
-        page.screenshot(path=REPOSITORY / "artifacts" / f"{picture}.png", full_page=True)
+        if TAKES_SCREENSHOTS:
+            page.screenshot(path=REPOSITORY / "artifacts" / f"{picture}.png", full_page=True)
         page.evaluate((REPOSITORY / "frontend/node_modules/axe-core/axe.min.js").read_text(encoding="utf-8"))
         assert [*problems, *findings(page, "html")] == []
         for key in page.locator(".keys button").all()[:1]:

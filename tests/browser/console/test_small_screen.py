@@ -4,17 +4,14 @@ import pytest
 from playwright.sync_api import expect
 
 import streamweave_lab as sw
-from tests.browser.bare import BarePage
 
 pytestmark = pytest.mark.browser
 
 
 @pytest.fixture
-def bare(browser, tmp_path):
-    with BarePage(tmp_path, browser) as page:
-        page.page.set_viewport_size({"width": 850, "height": 560})
-        yield page
-        assert page.problems == []
+def bare(page):
+    page.page.set_viewport_size({"width": 850, "height": 560})
+    return page
 
 
 def windows():
