@@ -6,6 +6,7 @@ from collections import Counter
 
 import pytest
 
+import streamweave_lab as sw
 from streamweave_lab.testing.loop import run_virtual
 from tests.operators.calls.services import Service, busy, ended, job, told
 
@@ -111,3 +112,49 @@ def test_a_retry_that_comes_due_in_a_pause_waits_for_its_end():
 
 def test_one_thread_makes_all_calls_that_follow_each_other_so_that_it_can_keep_a_session():
     assert len({*ended(job(lambda _: threading.current_thread(), range(5)))["out"].items}) == 1
+
+
+def test_a_retry_after_replaces_a_longer_delay():
+    service = Service(0, lambda _, attempt: attempt == 1 and busy(retry_after=3))
+    ended(job(service.ask, [1], attempts=2, delay=50))
+    assert service.times[1] - service.times[0] == pytest.approx(3)
+
+
+@pytest.mark.parametrize(("delay", "seconds"), [(4, 3), (600, 0)])
+def test_a_checkpoint_waits_for_a_near_retry_and_passes_a_far_one(delay, seconds, tmp_path):
+    async def main():
+        run = job(service.ask, range(3), attempts=2, delay=delay).start(store=tmp_path / "state.db")
+        await asyncio.sleep(1)
+        began = asyncio.get_running_loop().time()
+        await run.checkpoint()
+        took = asyncio.get_running_loop().time() - began
+        await run.done()
+        return took, run["out"].items
+
+    service = Service(0, lambda n, attempt: n == 0 and attempt == 1 and busy())
+    assert run_virtual(main()) == (pytest.approx(seconds, abs=0.6), [0, 1, 2])
+
+
+class Prices(sw.Config):
+    factor: int = 2
+
+
+@pytest.mark.filterwarnings("ignore:.*has kept")
+@pytest.mark.parametrize("factor", [2, 3])
+def test_a_resume_says_if_kept_results_are_of_other_settings(factor, tmp_path):
+    async def priced(n, config):
+        return await service.ask(n) * config.factor
+
+    async def main():
+        graph = job(priced, [1, 10], attempts=2, delay=600, config=Prices)
+        run = graph.start(config=Prices(), store=tmp_path / "state.db")
+        await asyncio.sleep(2)
+        await run.suspend()
+        run = graph.start(config=Prices(factor=factor), store=tmp_path / "state.db", resume=True)
+        await run.done()
+        return run
+
+    service = Service(0, lambda n, attempt: n == 1 and attempt == 1 and busy())
+    run = run_virtual(main())
+    assert (run["out"].items[0], service.attempts["1"]) == (factor, 2)
+    assert ["its old settings" in text for text in told(run, "call.old_results")] == [True] * (factor != 2)
