@@ -24,6 +24,7 @@ from tests.suites.mutants.reach import Reach, file_of
 _MARKS = "not long and not browser"
 _NOT_COPIED = shutil.ignore_patterns(".git", ".venv", ".*_cache", "node_modules", "build", "artifacts")
 _KEPT = Path("build/mutants")
+_SURVIVORS = _KEPT / "survivors.txt"
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -33,7 +34,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--count", type=int, default=20, help="how many bugs to plant (20)")
     add("--seed", type=int, default=0, help="another seed draws another sample (0)")
     add("--tests", nargs="+", metavar="PATH", help="where to look for tests (those that belong to the code)")
-    add("--seconds", type=float, default=60, help="begin no further test for a bug after this time (60)")
+    add("--seconds", type=float, default=60, help="how many seconds of tests a bug gets at most (60)")
     add("--again", type=Path, metavar="REPORT", help="try the bugs that an earlier report lists, instead of a sample")
     add("--processes", type=int, default=2, help="how many bugs to try at once (2)")
     return parser
@@ -62,7 +63,7 @@ def _possible_bugs(paths: Sequence[str]) -> list[Bug]:
 
 def _listed_in(report: Path, possible: list[Bug]) -> list[Bug]:
     if not report.is_file():
-        sys.exit(f"tests/run: there is no report '{report}'. The last one is {_KEPT / 'survivors.txt'}.")
+        sys.exit(f"tests/run: there is no report '{report}'. The last one is {_SURVIVORS}.")
     names = set(re.findall(r"\[([0-9a-f]{10})\]", report.read_text(encoding="utf-8")))
     bugs = [bug for bug in possible if bug.name in names]
     if len(bugs) < len(names):
@@ -127,13 +128,19 @@ def _try(copies: list[Path], bugs: list[Bug], reach: Reach, seconds: float) -> I
 def _survivor(bug: Bug, passed: int, reaching: int) -> str:
     if not reaching:
         return f"{bug}: no test reaches it"
-    share = f"all {reaching}" if passed == reaching else f"{passed} of the {reaching}"
-    return f"{bug}: {share} tests that reach it have passed"
+    if passed < reaching:
+        return f"{bug}: {passed} of the {reaching} tests that reach it have passed; --seconds can allow more"
+    return f"{bug}: all {reaching} tests that reach it have passed"
 
 
 def _run(bugs: list[Bug], sources: list[str], test_files: list[str], options: argparse.Namespace) -> None:
-    report = _KEPT / "survivors.txt"
     by_name, survivors = {bug.name: bug for bug in bugs}, {}
+
+    def note_survivor(bug: Bug, passed: int, reaching: int) -> None:
+        survivors[bug] = _survivor(bug, passed, reaching)
+        print(survivors[bug], flush=True)
+        _SURVIVORS.write_text("".join(f"{survivors[each]}\n" for each in sorted(survivors, key=_place)), "utf-8")
+
     with tempfile.TemporaryDirectory(prefix="bugs", ignore_cleanup_errors=True) as scratch:
         Path(scratch).chmod(0o755)  # PostgreSQL runs as another user if we are root
         copies = [Path(scratch, str(number)).resolve() for number in range(options.processes)]
@@ -143,26 +150,31 @@ def _run(bugs: list[Bug], sources: list[str], test_files: list[str], options: ar
             print(f"{len(reach.failing)} tests fail without a bug, and are left out. One is {reach.failing[0]}")
         for copy in copies[1:]:
             shutil.copytree(copies[0], copy, symlinks=True)
-        survivors = {bug: _survivor(bug, 0, 0) for bug in bugs if not reach.tests_for(bug)}
-        print(*survivors.values(), sep="\n", end="\n" * bool(survivors), flush=True)
-        reached = sorted((bug for bug in bugs if bug not in survivors), key=lambda bug: (bug.file, bug.line))
+        _SURVIVORS.write_text("")
+        reached = []
+        for bug in sorted(bugs, key=_place):
+            if reach.tests_for(bug):
+                reached.append(bug)
+            else:
+                note_survivor(bug, 0, 0)
         with (_KEPT / "caught.txt").open("w", encoding="utf-8", buffering=1) as caught:
             for result in _try(copies, reached, reach, options.seconds) if reached else ():
-                bug = by_name[result["name"]]
                 if result["caught_by"]:
-                    print(f"{bug}: {result['caught_by']}", file=caught)
+                    print(f"{by_name[result['name']]}: {result['caught_by']}", file=caught)
                 else:
-                    survivors[bug] = _survivor(bug, result["passed"], result["reaching"])
-                    print(survivors[bug], flush=True)
-    in_order = sorted(survivors, key=lambda bug: (bug.file, bug.line))
-    report.write_text("".join(f"{survivors[bug]}\n" for bug in in_order), encoding="utf-8")
+                    note_survivor(by_name[result["name"]], result["passed"], result["reaching"])
     print(f"The tests have caught {len(bugs) - len(survivors)} of {len(bugs)} bugs.")
     if survivors:
-        print(f"A survivor needs a test, unless it changes no behaviour. `--again {report}` tries these again.")
+        print(f"A survivor needs a test, unless it changes no behaviour. `--again {_SURVIVORS}` tries these again.")
+
+
+def _place(bug: Bug) -> tuple[str, int]:
+    return bug.file, bug.line
 
 
 def main() -> None:
     options = _parser().parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # either signal removes the copies
     if min(options.count, options.processes) < 1 or options.seconds <= 0:
         sys.exit("tests/run: --count, --processes and --seconds must be above 0.")
     possible = _possible_bugs(options.paths)
@@ -175,7 +187,10 @@ def main() -> None:
     else:
         bugs = sample(possible, options.count, options.seed)
         print(f"Seed {options.seed} has drawn {len(bugs)} of {len(possible)} possible bugs.")
-    _run(bugs, sources, test_files, options)
+    try:
+        _run(bugs, sources, test_files, options)
+    except KeyboardInterrupt:
+        sys.exit(f"tests/run: interrupted. The survivors so far are in {_SURVIVORS}.")
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ This module is also the plugin that measures. It sees threads, but not the proce
 
 import hashlib
 import json
+import sys
 from collections import defaultdict
 from collections.abc import Iterable
 from pathlib import Path
@@ -26,6 +27,8 @@ class Reach:
         self.seconds: dict[str, float] = {}
         self.failing: list[str] = []
         """These tests fail without a bug, and so can catch none."""
+        self.modules: dict[str, None] = {}
+        """The modules that the tests have imported when they ran, in that order."""
 
     def load(self, test_file: str) -> bool:
         """Add the tests of a file. Return False if it must be measured first."""
@@ -36,6 +39,7 @@ class Reach:
             return False
         self.seconds |= noted["seconds"]
         self.failing += noted["failing"]
+        self.modules |= dict.fromkeys(noted["modules"])
         tests = [*noted["seconds"]]
         for source in self._versions:
             for line, numbers in noted["lines"].get(source, {}).items():
@@ -70,6 +74,7 @@ class _Measuring:
         self._collected: set[str] = set()
         self._seconds: dict[str, float] = defaultdict(float)
         self._failing: set[str] = set()
+        self._imported_before: set[str] = set()
         self._coverage = coverage.Coverage(None, config_file=False, include=[str(root / file) for file in sources])
         self._coverage.set_option("run:core", "ctrace")  # the default of Python 3.14 cannot tell tests apart
         self._coverage.set_option("run:disable_warnings", ["no-data-collected", "trace-changed", "already-imported"])
@@ -79,6 +84,7 @@ class _Measuring:
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         """Note the files that have only long tests too, or they would be measured each time."""
+        self._imported_before = {*sys.modules}
         for file in self._collected - {file_of(item.nodeid) for item in session.items}:
             self._write(file, [], {})
 
@@ -118,6 +124,9 @@ class _Measuring:
             "seconds": {test: round(self._seconds[test], 3) for test in passed},
             "failing": sorted(test for test in self._failing if file_of(test) == file),
             "lines": lines,
+            "modules": [
+                name for name in [*sys.modules] if name not in self._imported_before and "__main__" not in name
+            ],
         }
         _place(self._folder, file).write_text(json.dumps(noted))
 

@@ -10,11 +10,12 @@ import json
 import os
 import resource
 import signal
-import time
+import warnings
+from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
-from itertools import zip_longest
+from itertools import accumulate, zip_longest
 from multiprocessing import Pipe
 from multiprocessing.connection import Connection
 from pathlib import Path
@@ -41,10 +42,12 @@ class _Trials:
     def try_bug(self, bug: Bug) -> dict[str, object]:
         """Return the test that has caught the bug, if any, and how many of those that reach it have passed."""
         tests = self._likeliest_first(bug)
-        passed, deadline = 0, time.monotonic() + self._seconds
-        result = {"name": bug.name, "reaching": len(tests), "caught_by": None}
-        while tests and time.monotonic() < deadline:
-            count, failed = self._run(tests, bug, deadline)
+        passed, result = 0, {"name": bug.name, "reaching": len(tests), "caught_by": None}
+        # The measured times decide, so that a busy machine runs the same tests.
+        begins = accumulate((self._reach.seconds[test] for test in tests), initial=0)
+        tests = tests[: bisect_left([*begins], self._seconds)]
+        while tests:
+            count, failed = self._run(tests, bug)
             passed += count
             if failed and self._is_due_to(bug, failed, was_alone=count == 0):
                 self._catches[bug.file][failed] += 1
@@ -72,8 +75,8 @@ class _Trials:
             self._passes[test] = self._run([test], None)[1] is None
         return self._passes[test] and (was_alone or self._run([test], bug)[1] is not None)
 
-    def _run(self, tests: Sequence[str], bug: Bug | None, deadline: float = float("inf")) -> tuple[int, str | None]:
-        """Run tests in a fork until one fails or time is up. Return how many passed, and the one that failed."""
+    def _run(self, tests: Sequence[str], bug: Bug | None) -> tuple[int, str | None]:
+        """Run tests in a fork until one fails. Return how many passed, and the one that failed."""
         heard, said = Pipe(duplex=False)
         with _planted_on_disk(self._root, bug) if bug else nullcontext(), heard:
             child = os.fork()
@@ -82,17 +85,16 @@ class _Trials:
                     os.setsid()
                     if bug:
                         self._reload_functions(self._root / bug.file)
-                    self._run_in_the_fork(tests, deadline, said)
+                    self._run_in_the_fork(tests, said)
                 finally:
                     os._exit(0)
             said.close()
             try:
                 for passed, test in enumerate(tests):
                     # pytest-timeout comes first, because it lets the fixtures end their servers.
-                    answer = _answer(heard, 3 * self._limit(test))
-                    if answer != "passed":
-                        return (passed + 1, None) if answer == "last passed" else (passed, test)
-                raise AssertionError("the fork has not named its last test")
+                    if not _has_passed(heard, 3 * self._limit(test)):
+                        return passed, test
+                return len(tests), None
             finally:
                 with suppress(ProcessLookupError):
                     os.killpg(child, signal.SIGKILL)
@@ -105,29 +107,25 @@ class _Trials:
             code = function.__code__
             function.__code__ = edited.get((code.co_qualname, code.co_firstlineno), code)
 
-    def _run_in_the_fork(self, tests: Sequence[str], deadline: float, said: Connection) -> None:
+    def _run_in_the_fork(self, tests: Sequence[str], said: Connection) -> None:
         resource.setrlimit(resource.RLIMIT_DATA, (_MOST_BYTES, _MOST_BYTES))
         for test, following in zip_longest(tests, tests[1:]):
             item = self._items[test]
-            next_item = self._items.get(following) if time.monotonic() < deadline else None
             item.add_marker(pytest.mark.timeout(self._limit(test)), append=False)
-            item.config.hook.pytest_runtest_protocol(item=item, nextitem=next_item)
+            item.config.hook.pytest_runtest_protocol(item=item, nextitem=self._items.get(following))
+            said.send(not self._session.testsfailed)
             if self._session.testsfailed:
-                said.send("failed")
-                return
-            said.send("passed" if next_item else "last passed")
-            if not next_item:
                 return
 
     def _limit(self, test: str) -> float:
         return 6 + 3 * self._reach.seconds[test]
 
 
-def _answer(heard: Connection, seconds: float) -> str:
-    with suppress(EOFError):
-        if heard.poll(seconds):
-            return heard.recv()
-    return "failed"
+def _has_passed(heard: Connection, seconds: float) -> bool:
+    try:
+        return heard.poll(seconds) and heard.recv()
+    except EOFError:
+        return False
 
 
 @contextmanager
@@ -178,6 +176,11 @@ def pytest_runtestloop(session: pytest.Session) -> bool:
     reach = Reach(Path(plan["reach"]), session.config.rootpath, {bug.file for bug in bugs})
     for file in plan["test_files"]:
         reach.load(file)
+    with warnings.catch_warnings(action="ignore"):
+        for module in reach.modules:  # or each fork would import them
+            with suppress(Exception):  # some tests make modules of their own
+                importlib.import_module(module)
+    session.config.option.maxfail = 1  # so pytest ends all fixtures after a failure
     trials = _Trials(session, reach, plan["seconds"])
     for bug in bugs:
         try:
