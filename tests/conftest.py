@@ -16,9 +16,10 @@ from tests import messages, sketches
 from tests.benchmarks.jupyter.kernels import reserve_ports_of_kernels
 from tests.examples import ARE_ALWAYS_THE_SAME, examples
 from tests.postgres import pgbouncer, pgbouncer_in_session_mode, postgres, postgres_server
+from tests.processes import new_children
 from tests.recording.patience import patient_record
 
-__all__ = ["patient_record", "pgbouncer", "pgbouncer_in_session_mode", "postgres", "postgres_server"]
+__all__ = ["new_children", "patient_record", "pgbouncer", "pgbouncer_in_session_mode", "postgres", "postgres_server"]
 
 _NEVER_MOVED = (
     "streamweave_lab.graph.fields.built_class:",

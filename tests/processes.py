@@ -2,14 +2,29 @@
 
 import gc
 import os
+from contextlib import suppress
 from typing import Any
 
 import psutil
+import pytest
+
+_older: set[psutil.Process] = set()
+
+
+@pytest.fixture
+def new_children() -> None:
+    """Have `children` leave out the servers and other processes that earlier tests have started."""
+    _older.clear()
+    _older.update(psutil.Process().children())
 
 
 def children() -> list[Any]:
-    """Return the processes of this one, without the servers of PostgreSQL and Kafka that other tests have started."""
-    return [child for child in psutil.Process().children(recursive=True) if child.name() not in ("postgres", "java")]
+    """Return the processes that this test has started, with theirs. It needs the fixture `new_children`."""
+    found = []
+    for child in {*psutil.Process().children()} - _older:
+        with suppress(psutil.NoSuchProcess):
+            found += [child, *child.children(recursive=True)]
+    return found
 
 
 def fork() -> int:

@@ -19,7 +19,7 @@ from tests.messages import mentions, wording
 from tests.processes import children
 from tests.waiting import until
 
-pytestmark = pytest.mark.systems
+pytestmark = [pytest.mark.systems, pytest.mark.usefixtures("new_children")]
 
 
 def left() -> list[Any]:

@@ -11,6 +11,8 @@ from streamweave_lab.errors import RunFailedError
 from tests.messages import mentions, wording
 from tests.processes import children
 
+pytestmark = pytest.mark.usefixtures("new_children")
+
 
 def drawn(name: str, f: Callable[[Any], Any], items: Any) -> Graph:
     step = Map("m", f, workers=2)

@@ -20,6 +20,8 @@ from tests.messages import mentions
 from tests.processes import children
 from tests.waiting import until
 
+pytestmark = pytest.mark.usefixtures("new_children")
+
 On = Literal["processes", "threads"]
 both = pytest.mark.parametrize("on", ["processes", "threads"])
 
