@@ -129,7 +129,7 @@ def test_the_survivors_are_listed_until_a_new_test_catches_them(mutants, tmp_pat
     assert [line.partition("] ")[2] for line in report.read_text().splitlines()] == [
         "`1` becomes `2`: all 1 tests that reach it have passed",
         "`self.last = price` is left out: all 1 tests that reach it have passed",
-        "`min(prices)` becomes `max(prices)`: no test reaches it",
+        "`min(prices)` becomes `max(prices)`: no test reaches it in its own process",
     ]
     assert (tmp_path / "shop.py").read_text() == SHOP
 

@@ -127,7 +127,7 @@ def _try(copies: list[Path], bugs: list[Bug], reach: Reach, seconds: float) -> I
 
 def _survivor(bug: Bug, passed: int, reaching: int) -> str:
     if not reaching:
-        return f"{bug}: no test reaches it"
+        return f"{bug}: no test reaches it in its own process"
     if passed < reaching:
         return f"{bug}: {passed} of the {reaching} tests that reach it have passed; --seconds can allow more"
     return f"{bug}: all {reaching} tests that reach it have passed"
