@@ -143,7 +143,7 @@ class Notebook:
 
     def screenshot(self, name: str, of: Locator | None = None) -> None:
         """With SCREENSHOTS=1, keep what is seen now as `<artifacts>/<name>.png`: the page, or one element of it."""
-        if of is not None:  # so that the test goes on from the same place, with or without the picture
+        if of is not None:  # a screenshot would scroll too, and the test must not depend on SCREENSHOTS
             of.scroll_into_view_if_needed()
         if TAKES_SCREENSHOTS:
             (of or self.page).screenshot(path=self._artifacts / f"{name}.png")

@@ -44,7 +44,7 @@ def forked_workers():
 
 
 class _Forked:
-    """What `LocalWorkers` uses of a Popen."""
+    """Has the members of a Popen that `LocalWorkers` uses."""
 
     def __init__(self, command, *, env, **_):
         (its_input, to_it), (from_it, its_output), (self._end, its_life) = os.pipe(), os.pipe(), socket.socketpair()

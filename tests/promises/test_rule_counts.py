@@ -1,4 +1,4 @@
-"""On workers, an Expect goes on from the counts that the shards of an earlier version have stored."""
+"""On workers, an Expect continues with the counts that the shards of an earlier version have stored."""
 
 import asyncio
 

@@ -84,6 +84,11 @@ LINES = [
 """Pairs of a file or folder, and tests that belong to it."""
 
 
+def file_of(test: str) -> str:
+    """Return the file in the id of a test."""
+    return test.partition("::")[0]
+
+
 def is_under(path: str, folders: Iterable[str]) -> bool:
     """Return whether a path is one of these, or lies in one."""
     return f"{path}/".startswith(tuple(f"{folder}/" for folder in folders))

@@ -106,7 +106,8 @@ def mutants(tmp_path):
     """Return a function that runs the command in a small project, and returns what it prints."""
     shutil.copy(ROOT / "pyproject.toml", tmp_path)
     shutil.copytree(ROOT / "tests/suites", tmp_path / "tests/suites")
-    shutil.copy(ROOT / "tests/examples.py", tmp_path / "tests")
+    for helper in ("examples.py", "processes.py"):
+        shutil.copy(ROOT / "tests" / helper, tmp_path / "tests")
     (tmp_path / "shop.py").write_text(SHOP)
     (tmp_path / "test_shop.py").write_text(TESTS)
 

@@ -199,7 +199,7 @@ class Prometheus:
 
 
 def patiently(ask: Callable[[], Any], wanted: Callable[[Any], bool]) -> Any:
-    """What `ask` answers once it is what is wanted."""
+    """Return the first answer of `ask` that `wanted` accepts."""
 
     def answer() -> Any:
         with suppress(OSError):  # it is still starting

@@ -1,4 +1,4 @@
-"""What git says has changed."""
+"""Ask git which files have changed."""
 
 from __future__ import annotations
 

@@ -5,15 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.suites.areas import is_under
+from tests.suites.areas import file_of, is_under
 from tests.suites.changed.choice import Choice
 
 CASES_OF_COSTLY, CASES_OF_SYSTEMS = 3, 1
 _LEFT_OUT = pytest.StashKey[Counter[str]]()
-
-
-def _file_of(item: pytest.Item) -> str:
-    return item.nodeid.partition("::")[0]
 
 
 def _left_out(choice: Choice, items: list[pytest.Item]) -> set[pytest.Item]:
@@ -21,9 +17,9 @@ def _left_out(choice: Choice, items: list[pytest.Item]) -> set[pytest.Item]:
     resting = [path for paths in choice.resting.values() for path in paths]
     others, cases = set(), defaultdict(list)
     for item in items:
-        if is_under(_file_of(item), choice.whole):
+        if is_under(file_of(item.nodeid), choice.whole):
             continue
-        if is_under(_file_of(item), resting):
+        if is_under(file_of(item.nodeid), resting):
             others.add(item)
         elif isinstance(item, pytest.Function):
             cases[item.parent.nodeid, item.originalname].append(item)
@@ -43,7 +39,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if not (file := config.getoption("choice")):
         return
     others = _left_out(Choice.read(Path(file)), items)
-    config.stash[_LEFT_OUT] = Counter("/".join(_file_of(item).split("/")[:2]) for item in others)
+    config.stash[_LEFT_OUT] = Counter("/".join(file_of(item.nodeid).split("/")[:2]) for item in others)
     config.hook.pytest_deselected(items=[item for item in items if item in others])
     items[:] = [item for item in items if item not in others]
 

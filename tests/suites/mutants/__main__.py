@@ -17,9 +17,9 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from tests.suites import areas
+from tests.suites.areas import file_of, tests_of
 from tests.suites.mutants.bugs import Bug, bugs_in, sample
-from tests.suites.mutants.reach import Reach, file_of
+from tests.suites.mutants.reach import Reach
 
 _MARKS = "not long and not browser"
 _NOT_COPIED = shutil.ignore_patterns(".git", ".venv", ".*_cache", "node_modules", "build", "artifacts")
@@ -73,7 +73,7 @@ def _listed_in(report: Path, possible: list[Bug]) -> list[Bug]:
 
 @contextmanager
 def _pytest_in(copy: Path, *arguments: str, **options: Any) -> Iterator[subprocess.Popen[bytes]]:
-    """Start pytest in a copy, with temporary files beside it. The package is that of the copy in all processes."""
+    """Start pytest in a copy, with its own folder for temporary files. All its processes import the copy."""
     temporary = copy.with_name(f"{copy.name}t")  # short, because the path of a socket must be
     temporary.mkdir(exist_ok=True)
     environ = os.environ | {"PYTHONPATH": str(copy), "TMPDIR": str(temporary)}
@@ -179,7 +179,7 @@ def main() -> None:
         sys.exit("tests/run: --count, --processes and --seconds must be above 0.")
     possible = _possible_bugs(options.paths)
     sources = sorted({bug.file for bug in possible})
-    folders = options.tests or sorted({tests for source in sources for tests in areas.tests_of(source)})
+    folders = options.tests or sorted({tests for source in sources for tests in tests_of(source)})
     test_files = sorted({file for folder in folders for file in _python_files(folder, "test_*.py")})
     test_files = [file for file in test_files if not file.startswith("tests/browser/")]
     if options.again:

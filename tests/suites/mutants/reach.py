@@ -14,6 +14,7 @@ from typing import Any
 import coverage
 import pytest
 
+from tests.suites.areas import file_of
 from tests.suites.mutants.bugs import Bug
 
 
@@ -52,10 +53,6 @@ class Reach:
             if (bug.file, line) in self._tests:
                 return self._tests[bug.file, line]
         return self._tests.get((bug.file, bug.line + 1), []) if "\n" in bug.old else []
-
-
-def file_of(test: str) -> str:
-    return test.partition("::")[0]
 
 
 def _version(file: Path) -> str:

@@ -23,8 +23,10 @@ from types import CodeType, FunctionType
 
 import pytest
 
+from tests.processes import fork
+from tests.suites.areas import file_of
 from tests.suites.mutants.bugs import Bug
-from tests.suites.mutants.reach import Reach, file_of
+from tests.suites.mutants.reach import Reach
 
 _MOST_BYTES = 6 << 30
 """A bug may make an endless loop that fills the memory."""
@@ -79,7 +81,7 @@ class _Trials:
         """Run tests in a fork until one fails. Return how many passed, and the one that failed."""
         heard, said = Pipe(duplex=False)
         with _planted_on_disk(self._root, bug) if bug else nullcontext(), heard:
-            child = os.fork()
+            child = fork()
             if not child:
                 try:
                     os.setsid()
@@ -169,7 +171,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_runtestloop(session: pytest.Session) -> bool:
-    """Try each bug of the plan that no other process has begun, and write its result beside the plan."""
+    """Try each bug of the plan that no other process has begun, and write its result into the plan's folder."""
     plan_file = session.config.getoption("trials")
     plan = json.loads(plan_file.read_bytes())
     bugs = [Bug(**bug) for bug in plan["bugs"]]

@@ -1,4 +1,4 @@
-"""Let `bundle` commands share what is the same for all of them: the wheels, and which package has which module.
+"""The `bundle` commands of the tests share their wheels, and the list of which package has which module.
 
 These take half of the command's time. The first command computes them as always, and leaves them in a folder.
 """

@@ -1,4 +1,4 @@
-"""What a running Call says about its items and its waits, and how it goes on after a Retry-After."""
+"""A running Call reports its items and its waits, and continues after a Retry-After."""
 
 import asyncio
 import threading
