@@ -38,7 +38,8 @@ class _Trials:
         self._root = session.config.rootpath
         self._functions = _functions_by_file()
         self._items = {item.nodeid: item for item in session.items}
-        self._catches: dict[str, Counter[str]] = defaultdict(Counter)
+        self._caught_at: dict[tuple[str, str], list[int]] = defaultdict(list)
+        """The lines at which a test has caught bugs of a file."""
         self._passes: dict[str, bool] = {}
 
     def try_bug(self, bug: Bug) -> dict[str, object]:
@@ -52,13 +53,13 @@ class _Trials:
             count, failed = self._run(tests, bug)
             passed += count
             if failed and self._is_due_to(bug, failed, was_alone=count == 0):
-                self._catches[bug.file][failed] += 1
+                self._caught_at[bug.file, failed].append(bug.line)
                 return result | {"passed": passed, "caught_by": failed}
             tests = tests[count + 1 :]
         return result | {"passed": passed}
 
     def _likeliest_first(self, bug: Bug) -> list[str]:
-        """Prefer tests that have caught bugs in this file, then cheap and near ones, and only then further cases."""
+        """Prefer tests that have caught bugs nearby, then cheap and near ones, and only then further cases."""
         words = {*Path(bug.file).with_suffix("").parts[1:]}
         cases_before, costs = Counter[str](), {}
         for test in sorted(self._reach.tests_for(bug)):
@@ -68,7 +69,8 @@ class _Trials:
             cases_before[function] += 1
             shared_words = sum(word in file_of(test) for word in words)
             start = 0.3 if self._items[test].get_closest_marker("systems") else 0.03
-            chance = 3**shared_words * (1 + 20 * self._catches[bug.file][test]) / cases_before[function] ** 0.5
+            nearness = sum(1 / (1 + abs(line - bug.line)) for line in self._caught_at.get((bug.file, test), ()))
+            chance = 3**shared_words * (1 + 100 * nearness) / cases_before[function] ** 0.5
             costs[test] = (self._reach.seconds[test] + start) / chance
         return sorted(costs, key=costs.get)
 
