@@ -1,7 +1,6 @@
 """`bash tests/run changed`: what has changed, which tests belong to it, and which of the others run."""
 
 import os
-import shutil
 import subprocess
 import sys
 
@@ -9,6 +8,7 @@ import pytest
 
 from tests.suites.areas import CORE, LINES, ROOT, is_under
 from tests.suites.areas import tests_of as belonging_to
+from tests.suites.changed import __main__ as command
 from tests.suites.changed.choice import TURNS, Choice
 from tests.suites.changed.history import base_of, changed_since
 
@@ -35,6 +35,7 @@ def test_each_file_of_the_package_has_tests():
         ("streamweave_lab/connectors/redis/a.py", "tests/systems/redis", "tests/connectors/files"),
         ("streamweave_lab/cli/course/a.py", "tests/browser/lite", "tests/cli/bundle"),
         ("streamweave_lab/runbooks/faults/a.py", "notebooks/runbooks", "notebooks/teach"),
+        ("streamweave_lab/jupyter/static/a.js", "tests/browser/console", "tests/jupyter/test_widget.py"),
         ("frontend/src/a.ts", "tests/browser/console", "tests/engine"),
         ("docs/a.md", "tests/manual", "tests/engine"),
         ("tests/locked.txt", "tests/systems/kafka", "docs"),
@@ -49,7 +50,8 @@ def test_changed_code_has_its_own_tests_and_not_all(changed, has, lacks):
     ("changed", "has", "lacks"),
     [
         ("tests/test_import.py", "tests/test_import.py", "tests/test_layout.py"),
-        ("tests/browser/notebook.py", "tests/browser/test_queue.py", "tests/engine"),  # through lab.py
+        ("tests/browser/notebook.py", "tests/colab/test_page.py", "tests/engine"),  # through lab.py
+        ("tests/cluster/forked.py", "tests/verbs/test_verbs.py", "tests/cluster/hosts"),
         ("tests/cli/conftest.py", "tests/cli/bundle", "tests/graph"),
         ("tests/suites/mutants/__main__.py", "tests/suites/test_mutants.py", "tests/cluster"),
         ("tests/promises/stored/e9cfeba/a.db", "tests/promises", "tests/state"),
@@ -58,6 +60,11 @@ def test_changed_code_has_its_own_tests_and_not_all(changed, has, lacks):
 def test_a_changed_helper_has_the_tests_that_use_it(changed, has, lacks):
     assert is_under(has, belonging_to(changed))
     assert not is_under(lacks, belonging_to(changed))
+
+
+def test_a_file_that_no_line_names_has_no_tests_and_a_folder_stands_for_the_tests_in_it():
+    assert Choice.of(["other/engine/a.py"], "0").whole == []
+    assert Choice.of(["tests/suites/test_lock.py", "pyproject.toml"], "0").whole == ["tests/extras", "tests/suites"]
 
 
 def test_each_group_gets_its_turn_and_rests_only_while_its_code_is_unchanged():
@@ -74,8 +81,8 @@ class Repository:
     def git(self, *arguments, hour=0):
         date = f"{1_700_000_000 + int(hour * HOUR)} +0000"
         environ = {"PATH": os.environ["PATH"], "GIT_COMMITTER_DATE": date, "GIT_AUTHOR_DATE": date}
-        command = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org", *arguments]
-        subprocess.run(command, cwd=self.root, env=environ, check=True, capture_output=True)
+        git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org"]
+        subprocess.run([*git, *arguments], cwd=self.root, env=environ, check=True, capture_output=True)
 
     def commit(self, file, hour):
         (self.root / file).write_text(file)
@@ -124,56 +131,90 @@ class TestHistory:
         (repository.root / "unpacked").mkdir()
         assert [base_of(repository.root / name) for name in ("shallow", "unpacked")] == [None, None]
 
+    def test_a_repository_without_commits_and_a_machine_without_git_have_no_history(self, repository, monkeypatch):
+        (repository.root / "empty").mkdir()
+        assert base_of(Repository(repository.root / "empty").root) is None
+        monkeypatch.setenv("PATH", "")
+        assert base_of(repository.root) is None
 
-def choose(root, *arguments):
-    command = [sys.executable, "-m", "tests.suites.changed", "--into", "choice", *arguments]
-    return subprocess.run(command, cwd=root, capture_output=True, text=True)
+    def test_a_branch_without_main_has_its_recent_commits(self, repository):
+        repository.git("branch", "-m", "trunk")
+        assert repository.changes() == ["newest", "recent"]
+
+    def test_a_failure_of_git_is_not_taken_for_no_changes(self, repository):
+        with pytest.raises(RuntimeError, match="git cannot compare with lost"):
+            changed_since(repository.root, "lost")
 
 
 @pytest.fixture
 def project(tmp_path):
-    """A project without history, with a test of the core and the code that chooses."""
-    shutil.copytree(ROOT / "tests/suites", tmp_path / "tests/suites")
-    for folder in (CORE, "tests/engine"):
-        (tmp_path / folder).mkdir(parents=True)
-    return tmp_path
+    """A project without history, with a file of the core."""
+    (tmp_path / "project" / CORE).mkdir(parents=True)
+    (tmp_path / "project" / CORE / "run.py").touch()
+    return tmp_path / "project"
 
 
-@pytest.mark.systems
-def test_without_history_the_core_is_assumed_and_the_printed_command_repeats_the_choice(project):
-    said = choose(project).stdout
+@pytest.fixture
+def choose(project, tmp_path, monkeypatch, capsys):
+    """Return a function that runs the command in the project, and returns the choice and what it has printed."""
+    monkeypatch.setattr(command, "ROOT", project)
+
+    def run(*arguments):
+        monkeypatch.setattr(sys, "argv", ["changed", "--into", str(tmp_path / "choice"), *arguments])
+        command.main()
+        return Choice.read(tmp_path / "choice"), " ".join(capsys.readouterr().out.split())
+
+    return run
+
+
+def repeating_arguments(said):
+    return said.rpartition("To repeat this choice: bash tests/run changed")[2].split()
+
+
+def test_without_history_the_core_is_assumed_and_the_printed_command_repeats_the_choice(choose):
+    choice, said = choose()
     assert f"no history to compare with. Assuming a change of {CORE}" in said
-    first = Choice.read(project / "choice")
-    assert "tests/engine" in first.whole
-    (project / "choice").unlink()
-    assert choose(project, *said.rpartition("bash tests/run changed")[2].split()).returncode == 0
-    assert Choice.read(project / "choice") == first
+    assert "tests/engine" in choice.whole
+    assert choose(*repeating_arguments(said))[0] == choice
+
+
+def test_a_given_folder_has_the_tests_of_all_its_files_and_the_command_says_what_it_leaves_out(choose, project):
+    (project / "streamweave_lab/connectors/messages").mkdir(parents=True)
+    (project / "streamweave_lab/connectors/messages/a.py").touch()
+    choice, said = choose("./streamweave_lab/connectors/", "--draw", "7")
+    assert "tests/systems/kafka" in choice.whole
+    assert said.startswith(f"Assuming a change of streamweave_lab/connectors. In full: {', '.join(choice.whole)}.")
+    assert f"in this turn {choice.turn}." in said
+    assert f"named above: {'; '.join(choice.resting)}." in said
+    assert repeating_arguments(said) == ["streamweave_lab/connectors", "--draw", "7"]
 
 
 @pytest.mark.systems
-def test_the_newest_commit_draws_and_its_changes_choose(project):
+def test_the_newest_commit_draws_and_its_changes_choose(choose, project):
     repository = Repository(project)
-    (project / ".gitignore").write_text("choice\n__pycache__\n")
     repository.commit("first", 0)
-    choices = []
-    for hour, file in [(10, "quickstart.py"), (20, "README.md")]:
-        repository.commit(file, hour)
-        assert "1 files" in choose(project).stdout
-        choices.append(Choice.read(project / "choice"))
-    assert [choice.whole[0] for choice in choices] == ["tests/test_quickstart_script.py", "tests/manual"]
-    assert choices[0].draw != choices[1].draw
+    repository.commit("quickstart.py", 10)
+    earlier, _ = choose()
+    repository.commit("README.md", 20)
+    later, said = choose()
+    assert (earlier.whole, later.whole[0]) == (["tests/test_quickstart_script.py"], "tests/manual")
+    assert earlier.draw != later.draw
+    assert ": 1 files." in said
+    assert choose(*repeating_arguments(said))[0] == later
+    assert choose("--since", "HEAD~2")[0].whole == sorted([*earlier.whole, *later.whole])
+    assert "In full: nothing." in choose("--since", "HEAD")[1]
 
 
-@pytest.mark.systems
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
         (["streamweave_lab/engin"], "the project has no 'streamweave_lab/engin'"),
+        ([".."], "the project has no '..'"),
         (["--since", "v0"], "git has no commit 'v0'"),
         ([CORE, "--since", "HEAD"], "give paths or --since, but not both"),
     ],
 )
-def test_a_wrong_argument_is_refused_and_chooses_nothing(project, arguments, message):
-    ended = choose(project, *arguments)
-    assert (ended.returncode, (project / "choice").exists()) == (1, False)
-    assert message in ended.stderr
+def test_a_wrong_argument_is_refused_and_chooses_nothing(choose, tmp_path, arguments, message):
+    with pytest.raises(SystemExit, match=message):
+        choose(*arguments)
+    assert not (tmp_path / "choice").exists()

@@ -76,6 +76,8 @@ def edits(body):
         ("return max(a, b), list(a), b.copy()", {"min(a, b)", "a", "b"}),
         ("return a - 1, True", {"a + 1", "2", "False"}),
         ("c = a; c = b; return c", {"without c = b"}),
+        ("shop.last = a; a, c = b", {"without shop.last = a"}),
+        ("return a and (c := b)", {"(c := b)"}),
         ("try: return a\n    except KeyError: return b", {"()"}),
         ("if c := a: return c", {"((c := a)) or True", "((c := a)) and False"}),
         ("'Text.'; c: list[1] = f'{a + 1}'", set()),
@@ -83,6 +85,13 @@ def edits(body):
 )
 def test_each_kind_of_code_gets_its_bugs(body, expected):
     assert edits(body) == expected
+
+
+def test_a_bug_says_its_place_and_its_edit_in_one_short_line():
+    source = f"def f(a):\n    a.add(\n{'a, ' * 50})\n    return 1\n".encode()
+    left_out, changed = bugs_in("f.py", source)
+    assert str(left_out) == f"f.py:2 [{left_out.name}] `a.add( {'a, ' * 34}…` is left out"
+    assert str(changed) == f"f.py:4 [{changed.name}] `1` becomes `2`"
 
 
 def test_each_bug_in_a_real_file_compiles_and_moves_no_line():
