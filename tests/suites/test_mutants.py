@@ -151,12 +151,27 @@ def test_the_survivors_are_listed_until_a_new_test_catches_them(mutants, tmp_pat
     assert "caught 1 of 3 bugs" in mutants("shop.py", "--again", str(report), "--processes", "1")
     assert "self.last" not in report.read_text()
 
+    assert "caught 1 of 1 bugs" in mutants("shop.py:16", "--seconds", "0.9", "--processes", "1")
+    assert report.read_text() == ""
+
+
+@pytest.mark.systems
+def test_a_test_that_begins_to_fail_without_the_bug_catches_nothing_and_the_next_is_tried(mutants, tmp_path):
+    (tmp_path / "test_shop.py").write_text(
+        "import sys\nfrom shop import Shop\n"
+        "def test_broken_later():\n    Shop().sell(1)\n    assert 'tests.suites.mutants.trials' not in sys.argv\n"
+        "def test_selling():\n    shop = Shop()\n    shop.sell(sum(range(3_000_000)))\n    assert shop.sales\n"
+    )
+    assert "caught 1 of 2 bugs" in mutants("shop.py:16-17", "--processes", "1")
+    assert (tmp_path / "build/mutants/caught.txt").read_text().endswith("left out: test_shop.py::test_selling\n")
+
 
 @pytest.mark.systems
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
         (["shops"], "the project has no 'shops'"),
+        ([".."], "the project has no '..'"),
         (["shop.py:2"], "no bug fits into shop.py:2"),
         (["shop.py", "--count", "0"], "must be above 0"),
         (["shop.py", "--again", "none.txt"], "there is no report 'none.txt'"),
