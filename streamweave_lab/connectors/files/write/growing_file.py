@@ -69,19 +69,17 @@ class GrowingFile:
     def append(self, data: bytes) -> int:
         """Write all of `data`, or nothing. Return the byte at which it begins. Raises: OSError that names the file."""
         unwritten = memoryview(data)
-        size_before = self.size
-        self._is_durable = False
         while unwritten:
             try:
                 written = self._file.write(unwritten)
             except OSError as error:
-                with suppress(OSError):
-                    self.cut(size_before)
+                with suppress(OSError):  # counted from the end, because another program may have changed the size
+                    self._file.truncate(self._file.seek(0, os.SEEK_END) - (len(data) - len(unwritten)))
                 raise self._write_error(error) from error
-            self.size += written
+            self._is_durable = False  # only now, because another thread may have synced just before the write
             unwritten = unwritten[written:]
         self.tail = data[-TAIL:] if len(data) >= TAIL else (self.tail + data)[-TAIL:]
-        self.size = self._file.tell()  # not the sum from above: another program may just have emptied the file
+        self.size = self._file.tell()  # not a sum: another program may just have emptied the file
         return self.size - len(data)
 
     def end_line(self) -> None:
