@@ -8,8 +8,9 @@ For the path `rows.jsonl` these are:
     rows-1a2b3c4d-line-500.jsonl    a spare file, for lines whose own file another program has changed
     rows-000002-1a2b3c4d.csv        a spare file, for a finished file whose name somebody else has taken
 
-A shard's numbered and spare files have both parts, as in `rows.shard-3-000002.jsonl`. A name does not prove that a sink
-has written the file; `own_files.py` decides that.
+A shard's numbered and spare files have both parts, as in `rows.shard-3-000002.jsonl`. If the path names no format, the
+shard is taken for its suffix, as in `rows-000002.shard-3`. A name does not prove that a sink has written the file;
+`own_files.py` decides that.
 """
 
 from __future__ import annotations
@@ -63,7 +64,9 @@ def files_by_shard(path: Path) -> dict[Path, int | None]:
     """Return the files that are named like those of a sink for `path`, each with the shard in its name, or None."""
     shard = r"(?:\.shard-(\d+))?"
     numbered_or_spare = r"(?:-\d{6,}(?:-[0-9a-f]{8})?|-[0-9a-f]{8}-line-\d+)?"
-    pattern = re.compile(re.escape(_stem(path)) + shard + numbered_or_spare + re.escape(suffix_of(path)))
+    names_format = suffix_of(file_of_shard(path, 0)) == suffix_of(path)
+    ending = shard + numbered_or_spare if names_format else numbered_or_spare + shard
+    pattern = re.compile(re.escape(_stem(path)) + ending + re.escape(suffix_of(path)))
     shard_by_file: dict[Path, int | None] = {}
     for file in sorted(path.parent.iterdir()):
         match = pattern.fullmatch(file.name)
