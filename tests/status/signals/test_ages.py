@@ -70,6 +70,15 @@ def test_a_source_that_was_found_stays_so_while_it_loses_less_or_its_backlog_shr
         assert "may be over" not in sentence(watch.look(5, **losing(0.4, backlog_growth=-1)(t)))
 
 
+def test_a_source_that_was_found_stays_so_however_few_seconds_it_goes_on_losing():
+    watch = around()
+    watch.trend(20, losing(0.5))
+    age = 100
+    for n in range(1, 19):  # at last it loses under a second in 20 s
+        age += 2.5 * 0.85**n
+        assert "may be over" not in sentence(watch.look(5, feed=source(age, 5 * n + 100 - age)))
+
+
 @pytest.mark.parametrize(("seconds", "is_over"), [(14, False), (15, True)])
 def test_a_long_delay_is_over_when_the_data_has_got_younger_for_15_s(seconds, is_over):
     watch = around()

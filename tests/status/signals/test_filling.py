@@ -100,6 +100,19 @@ def test_the_growth_of_a_state_is_that_of_its_longest_trend(fields):
     assert status.node("it").state_growth == MB * 3600
 
 
+def test_a_shorter_and_steeper_trend_does_not_give_the_growth():
+    watch = keeping()
+    watch.trend(256, lambda t: {"it": state(1000 + t)})
+    status = [watch.look(32, it=state(1000 + 2 * t)) for t in (32, 64, 96, 128)][-1]
+    assert status.node("it").state_growth == 150 * 3600  # the last 256 s had one key a second, and then two
+
+
+def test_a_look_without_a_size_does_not_interrupt_the_trend_of_values():
+    watch, sizes = keeping(), (100 * MB, 200 * MB, None, 400 * MB, 500 * MB, 600 * MB)
+    status = [watch.look(25, it=state(1, **FOR_EVER) | {"state_bytes": size}) for size in sizes][-1]
+    assert causes(status) == ["growing state"]
+
+
 def test_a_node_that_never_forgets_stays_found_when_the_limit_is_far_again():
     watch = keeping()
     watch.trend(100, leak(500, **FOR_EVER))
@@ -331,6 +344,17 @@ def test_a_hold_is_near_only_if_it_is_reached_before_keys_expire(keeps_for, limi
 def test_memory_that_mostly_a_neighbour_takes_is_no_trend_of_this_run(own, is_found):
     status = around().trend(100, lambda t: memory(MB + 1000 * t, 1_400_000, resident=MB + own * t))
     assert causes(status) == ["near limit"] * is_found
+
+
+def test_memory_that_only_a_neighbour_takes_is_no_trend_however_slowly_it_grows():
+    assert not around().trend(100, lambda t: memory(1000 + t, 1400, resident=500)).findings
+
+
+def test_memory_is_a_trend_of_this_run_as_soon_as_it_takes_most_of_the_growth():
+    watch = around()
+    assert not watch.trend(256, lambda t: memory(2 * MB + 3000 * t, 3 * MB, resident=MB + 1000 * t)).findings
+    status = [watch.look(8, **memory(2 * MB + 3000 * t, 3 * MB, resident=MB + 3000 * t)) for t in (8, 16, 24, 32)][-1]
+    assert causes(status) == ["near limit"]
 
 
 @pytest.mark.parametrize(

@@ -153,3 +153,9 @@ def test_the_counts_and_examples_of_a_rule_outlast_a_takeover():
     before, later = RuleStatus("even", 1, 10, 4, 0.5, examples(1)), RuleStatus("even", 1, 20, 5, 0.7, examples(2))
     assert continued_rule(before, RuleStatus("even", 1, 8, 3, 0.5)) == before
     assert continued_rule(before, later) == later
+
+
+def test_the_names_of_many_other_rules_are_cut_short():
+    finding = finding_of("it", [RuleStatus(f"rule {n}", 1, 100, 50 - n) for n in range(30)], 7)
+    names = finding.sentence.partition("29 other rules fell short too (")[2].partition(")")[0]
+    assert (names[:18], len(names), names[-1]) == ("'rule 1', 'rule 2'", 120, "…")
