@@ -18,6 +18,7 @@ import gzip
 import lzma
 import os
 import shutil
+import zlib
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from itertools import chain, islice
@@ -25,7 +26,7 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple, cast
 
 from streamweave_lab.connectors.files.write.growing_file import TAIL, digest
-from streamweave_lab.state.system_files import sync_file
+from streamweave_lab.state.system_files import sync_file, sync_folder
 
 _COMPRESSED: dict[str, Callable[..., Any]] = {".gz": gzip.open, ".bz2": bz2.open, ".xz": lzma.open}
 _BLOCK = 1 << 20
@@ -114,7 +115,7 @@ def has_mark(place: Path, mark: dict[str, Any]) -> bool:
             return place.suffix not in _COMPRESSED and place.stat().st_ino == mark["file"]
         with open_file(place, "rb") as file:  # it was empty then, so compare the bytes that came first
             return bool(digest(file.read(mark["head_bytes"])) == head)
-    except (OSError, EOFError, lzma.LZMAError):
+    except (OSError, EOFError, lzma.LZMAError, zlib.error):
         return False
 
 
@@ -128,8 +129,11 @@ def _compress_again(place: Path, start: int, end: int | None) -> None:
             to_copy -= len(block)
         if end is not None:
             target.write(_read_from(file, end))
+    with new.open("r+b") as file:  # only now, because a compressor writes its last bytes when it is closed
+        sync_file(file)
     shutil.copymode(place, new)
     new.replace(place)
+    sync_folder(place.parent)
 
 
 def _read_from(file: IO[bytes], start: int) -> bytes:
