@@ -449,7 +449,6 @@ class FileSeries:
             else:
                 self.file.cut(size)
             return lines
-        self.file.refresh()
         self.file.end_line()
         text = f"{self._path} has changed since the checkpoint: it was renamed, shortened or replaced"
         self._node.tell("sink.file_changed", f"{text}; the next lines follow what is there", "warning")

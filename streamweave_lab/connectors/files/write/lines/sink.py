@@ -32,7 +32,6 @@ from streamweave_lab.connectors.files.write.lines.lengths import cut_back
 from streamweave_lab.connectors.files.write.lines.moved_files import has_mark
 from streamweave_lab.connectors.files.write.lines.record import Record
 from streamweave_lab.connectors.files.write.lines.staged import LinesFormat
-from streamweave_lab.connectors.files.write.own_files import OwnFiles
 from streamweave_lab.connectors.files.write.partitioned.destination import PartitionDestination
 from streamweave_lab.connectors.files.write.partitioned.journal import PartitionJournal
 from streamweave_lab.connectors.files.write.partitioned.spools import PartitionSpools
@@ -157,11 +156,7 @@ class JSONLinesFile(FileSink):
 
     def _cut_back(self, lengths: Mapping[str, Any]) -> None:
         """Roll back to a savepoint of an earlier release, which has recorded the `lengths` of the files."""
-        # The inherited `_placement` is set on a shard, which cuts only the files for which it is responsible.
-        alike = self._files_named_alike()
-        if not self._placement:
-            shard_by_file = files_by_shard(self._full_path())
-            alike = {file: OwnFiles(self._as_it_was_on(shard)) for file, shard in shard_by_file.items()}
+        alike = self._files_named_alike()  # on a shard, only the files for which it is responsible
         files = [file for file, own in alike.items() if file.name in lengths or own.has(file)]
         if problem := self._cannot_prove([file for file in self._doubtful(alike) if file not in files]):
             self.tell("sink.rows_kept", problem, "warning")
