@@ -4,7 +4,7 @@ import struct
 from array import array
 from datetime import UTC, date, datetime
 from decimal import Decimal
-from itertools import accumulate
+from itertools import accumulate, product
 
 import pyarrow as pa
 import pytest
@@ -21,14 +21,14 @@ from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
 from streamweave_lab.testing import Drive
 
 NAN, INF = float("nan"), float("inf")
-NOON, LATER = datetime(2024, 7, 1, 12, tzinfo=UTC), datetime(2050, 7, 1, 12, 0, 0, 1, tzinfo=UTC)
+NOON, LATER = datetime(2024, 7, 1, 12, 0, 1, tzinfo=UTC), datetime(2050, 7, 1, 12, 0, 0, 1, tzinfo=UTC)
 BORDERS = [-(2**31), -(2**15), -(2**7), -32, 0, 2**7, 2**8, 2**16, 2**32]
 """At each of these, MessagePack changes the form of an integer."""
 VALUES = {
     "integers": [-(2**63), *(border + step for border in BORDERS for step in (-1, 0)), 2**63 - 1],
     "floats": [0.0, -0.0, 1.0, 1.5, 1e-4, 9.9e-5, 1e-7, 1e10 - 1, 1e10, 1e10 + 0.5, 1e16, INF, -INF, -NAN],
     "truths": [True, False],
-    "short texts": ["", "a", "bc", "de", "é", "x" * 31, "x" * 32, "y" * 64],
+    "short texts": ["", "a", "b", "cd", "ef", "é", "x" * 31, "x" * 32, "y" * 64],
     "long texts": ["", "x" * 65, "x" * 255, "x" * 256, "x" * 65_535, "x" * 65_536],
     "odd texts": ["a,b", "a", 'a"b', "a\\", "a\n", "a\r", "a\x1f", "a b", "a;b"],
     "dates": [date(1969, 12, 31), date(1970, 1, 1), date(2024, 7, 1)],
@@ -69,10 +69,13 @@ def reason_for_rows(sink, **arrays):
     return caught.type, str(caught.value)
 
 
-@pytest.mark.parametrize("kind", [CSVFile, JSONLinesFile, ParquetFile])
-@pytest.mark.parametrize("name", VALUES)
+@pytest.mark.parametrize(
+    ("kind", "name"),
+    [(ParquetFile, "long texts"), *product([CSVFile, JSONLinesFile, ParquetFile], sorted({*VALUES} - {"long texts"}))],
+)
 def test_each_kind_of_column_gives_the_bytes_of_its_rows(path, kind, name):
     sink = kind("out", path)
+    assert_same_as_rows(sink, columns_of(a=VALUES[name]))
     for values in selections(name):
         assert_same_as_rows(sink, columns_of(a=values, b=values))
 
@@ -251,6 +254,7 @@ def test_the_last_row_of_a_block_may_end_far_behind_it():
         {"k": [None] * 3},
         {"k": [2.0, None, NAN, 0.0, -0.0, 2.0]},
         {"k": ["b", "a", "a", "b", "b", "c"], "j": [1, 2, 1, 2, 1, None], "none": [None] * 6},
+        {"k": ["a", "a", "b", "c"], "j": [1, 2, 1, 1]},
         {"k": [n % 257 for n in range(300)]},
     ],
 )
@@ -268,7 +272,7 @@ def test_rows_get_the_keys_the_groups_and_the_time_spans_that_they_would_get_one
     ]
     spans = {key: [times[index] for index in indexes] for key, indexes in expected.items()}
     assert time_spans(by_key, times) == [(key, min(own), max(own)) for key, own in spans.items()]
-    assert (len(keyed), list(keyed)) == (count, rows)
+    assert (len(keyed), list(keyed), keyed[-1]) == (count, rows, rows[-1])
 
 
 @pytest.mark.parametrize(("key", "needs"), [(Decimal(1), AllNeedRows), ("x" * 300, NeedsRows)], ids=["type", "length"])

@@ -85,6 +85,13 @@ def test_a_relative_path_stays_in_the_folder_in_which_the_sink_was_made(path, tm
     assert path.exists()
 
 
+def test_a_path_that_is_changed_later_is_the_one_to_which_the_mode_applies(path):
+    sink = JSONLinesFile("out", path.with_name("first"))
+    sink.path = path
+    path.write_text("old\n")
+    assert "already holds" in sink.in_the_way()
+
+
 def test_copies_for_shards_leave_the_sink_as_it_is(path):
     sink = JSONLinesFile("out", path)
     sink.among_shards(frozenset({0, 1}))
@@ -105,9 +112,7 @@ DUTIES = [
     (lambda sink: on(sink, 2), ["rows", "rows.shard-0", "rows.shard-1", "rows.shard-2"]),
     (lambda sink: on(sink, 1, 2), ["rows.shard-1", "rows", "rows.shard-0"]),
     (lambda sink: on(sink, 2, 1), ["rows.shard-2"]),
-    (lambda sink: sink.on_epoch(0, 1), ["rows"]),  # it was not told which shards there are
 ]
-every_copy = pytest.mark.parametrize(("copy_of", "names"), DUTIES[:4])
 
 
 def leave_files_of_shards(path):
@@ -116,7 +121,10 @@ def leave_files_of_shards(path):
         publish(JSONLinesFile("out", path).on_shard(shard), f"rows.shard-{shard}")
 
 
-@pytest.mark.parametrize(("copy_of", "names"), DUTIES)
+@pytest.mark.parametrize(
+    ("copy_of", "names"),
+    [*DUTIES, (lambda sink: sink.on_epoch(0, 1), ["rows"])],  # that one was not told which shards there are
+)
 def test_each_copy_replaces_its_own_files_and_the_lowest_also_those_of_copies_that_do_not_run(path, copy_of, names):
     leave_files_of_shards(path)
     files = sorted(path.parent.glob("rows*"))
@@ -135,7 +143,7 @@ def test_the_mode_applies_to_the_numbered_files_of_a_shard_also_if_the_path_name
     assert len([*tmp_path.glob("rows*")]) == 1
 
 
-@every_copy
+@pytest.mark.parametrize(("copy_of", "names"), [*DUTIES, (lambda sink: sink.on_shard(1), ["rows.shard-1"])])
 def test_a_rollback_covers_the_same_copies_and_adds_up_their_results(path, copy_of, names):
     leave_files_of_shards(path)
     taken = copy_of(JSONLinesFile("out", path))._take_back_with(lambda each: TakenBack(10, [each.path.name]))

@@ -81,11 +81,14 @@ def test_a_new_file_is_on_the_disk_at_once_and_has_the_usual_permissions(path, o
 
 
 @pytest.mark.parametrize("second", [GrowingFile, check_free])
-def test_a_second_writer_is_refused_until_the_first_has_closed_the_file(path, opened, second):
-    first = opened()
+def test_a_second_writer_is_refused_until_the_first_has_closed_the_file(path, opened, monkeypatch, second):
+    first, tried = opened(), []
+    just_before(monkeypatch, growing_file, "lock", tried.append)
     with pytest.raises(StateError, match=wording("another sink writes this file")) as caught:
         second(path, "second")
     assert isinstance(caught.value.__cause__, BlockingIOError)
+    with pytest.raises(OSError, match=os.strerror(errno.EBADF)):  # the engine tries again, so none may stay open
+        os.fstat(*tried)
     first.close()
     check_free(path, "second")
     opened()

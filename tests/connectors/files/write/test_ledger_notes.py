@@ -73,10 +73,10 @@ def add_in_turn(path, notes, numbers):
 
 @pytest.mark.parametrize(
     ("added", "left"),
-    [([5, 1, 9, 3], [1, 3, 9]), ([5, 1, 9, 3, 7, 2], [1, 2, 3, 7, 9]), ([5, 1, 9, 3, 7, 2, 0], [0, 2, 7])],
+    [([5, 1, 9], [1, 9]), ([5, 1, 9, 3], [1, 3, 9]), ([5, 1, 9, 3, 0], [0, 3])],
 )
 def test_only_the_newest_notes_stay_whenever_as_many_were_added(path, monkeypatch, added, left):
-    monkeypatch.setattr(ledger, "_MAX_NOTES", 3)
+    monkeypatch.setattr(ledger, "_MAX_NOTES", 2)
     add_in_turn(path, Ledger(path), added)
     assert Ledger(path).numbers() == {"a": left}
 
