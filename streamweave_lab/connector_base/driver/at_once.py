@@ -318,6 +318,7 @@ class AtOnce(Driver):
             return self._undoable.append(pending, partial(self._count_as_written, pending.end))
         except BaseException:  # the rows may have been counted as written just before their commit failed
             self._secured_end = pending.first  # only the rows before this number count as written
+            self._update_holds()
             raise
 
     def _close(self) -> None:

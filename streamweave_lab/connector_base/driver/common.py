@@ -166,9 +166,9 @@ class Driver(ABC):
     def take(self, batch: Batch) -> None:
         """Keep the rows of a batch, and write what can be written. Raises: NeedsRows for columns, and keeps none."""
         self._start_if_standalone()
-        first_new = self._waiting.end
-        self._make_rows(partial(self._waiting.add, batch))
+        first_new = self._waiting.end + len(self._waiting.held)
         try:
+            self._make_rows(partial(self._waiting.add, batch))
             self._after_batch()
         except BaseException:  # the run counts this batch as lost, so its rows must not be written later
             self._waiting.drop_from(first_new)

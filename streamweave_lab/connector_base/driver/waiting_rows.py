@@ -62,7 +62,7 @@ class WaitingRows:
     def add(self, batch: Batch) -> None:
         """Turn the items of a batch into rows, and reject those for which that fails.
 
-        Raises: AwayError if `row` cannot reach its server. The remaining items are then `held`.
+        Raises: AwayError or ServerError if the server of `row` fails. The remaining items are then `held`.
         """
         items: object = batch.items
         if isinstance(items, InColumns):  # only file sinks take those, and their writes refuse no row
@@ -77,18 +77,18 @@ class WaitingRows:
             self._add(batch.items, ())
 
     def add_held(self) -> None:
-        """Try again to make rows of the items that are held. Raises: AwayError."""
+        """Try again to make rows of the items that are held. Raises: what `add` does."""
         held, self.held = self.held, []
         self._add([item for item, _ in held], [time for _, time in held])
 
     def _add(self, items: list[Any], times: Sequence[float | None]) -> None:
-        """Append the rows of these items. `times` is empty if none are needed. Raises: AwayError, as `add` does."""
+        """Append the rows of these items. `times` is empty if none are needed. Raises: what `add` does."""
         rows = self._rows_of_batch(items) if self._rows_of_batch else None
-        away_error = None
+        server_error = None
         if rows is None:  # there is no faster way, or it has declined this batch
-            rows, rejected, away_error = self._convert_one_by_one(items, times)
+            rows, rejected, server_error = self._convert_one_by_one(items, times)
             done = len(rows) + len(rejected)
-            if away_error is not None:
+            if server_error is not None:
                 self.held = list(zip_longest(items[done:], times[done:]))
             items, times = items[:done], times[:done]
             if rejected:
@@ -98,8 +98,8 @@ class WaitingRows:
         if self.can_refuse:
             self._items += items
             self._times += times
-        if away_error is not None:
-            raise away_error
+        if server_error is not None:
+            raise server_error
 
     def _keep(self, rows: Any, times: Sequence[float | None]) -> None:
         if self._tell_of_rows is not None:
@@ -111,8 +111,8 @@ class WaitingRows:
 
     def _convert_one_by_one(
         self, items: list[Any], times: Sequence[float | None]
-    ) -> tuple[list[Any], set[int], AwayError | None]:
-        """Return the rows, the indexes of the rejected items, and the AwayError that ended the work early, if any."""
+    ) -> tuple[list[Any], set[int], AwayError | ServerError | None]:
+        """Return the rows, the indexes of the rejected items, and the server's error that ended the work, if any."""
         rows: list[Any] = []
         rejected: set[int] = set()
         row_for = self._destination.row
@@ -121,10 +121,8 @@ class WaitingRows:
                 if (row := row_for(item)) is None:
                     raise TypeError(f"{type(self._destination).__name__}.row must return the row, not None")
                 rows.append(row)
-            except AwayError as error:
+            except (AwayError, ServerError) as error:  # not the fault of the item
                 return rows, rejected, error
-            except ServerError:  # not the fault of the item, so the sink fails
-                raise
             except item_failure() as error:
                 index = len(rows) + len(rejected)
                 rejected.add(index)
@@ -173,8 +171,9 @@ class WaitingRows:
             self._sink.reject(item, error, time)
 
     def drop_from(self, number: int) -> None:
-        """Forget the newest rows, from this number on."""
+        """Forget the newest rows, from this number on. Held items count as the rows that they would become."""
         index = max(0, number - self.first)
+        del self.held[max(0, number - self.end) :]
         del self.rows[index:], self._items[index:], self._times[index:]
 
     def _take_refused(self, number: int, error: Exception) -> tuple[Any, Exception, float | None]:

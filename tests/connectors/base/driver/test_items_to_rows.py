@@ -68,10 +68,11 @@ def test_a_row_must_not_be_none():
 
 def test_a_server_that_refuses_for_good_fails_the_sink_and_not_the_item():
     run = in_virtual_time(plain := Plain())
-    plain.bad_items = {"a": ServerError("wrong password")}
+    plain.bad_items = {"b": ServerError("wrong password")}
     with pytest.raises(ServerError):
-        run.batch(["a"])
-    assert run.failures == []
+        run.batch(["a", "b", "c"])
+    assert (run.failures, run.node.holds) == ([], 0)  # the run counts the whole batch as lost
+    assert run.restart().batch(["d"]).wait(1).target.written == [["D"]]
 
 
 def test_a_destination_may_convert_a_whole_batch_or_decline_it():
@@ -145,6 +146,39 @@ def test_held_items_are_tried_again_also_after_a_restart_has_forgotten_the_timer
     run.batch(["a"]).restart()
     plain.bad_items.clear()
     assert run.wait(4).target.written == [["A"]]
+
+
+def test_held_items_outlast_the_restart_after_their_server_has_refused():
+    run = Run(plain := Plain()).start()
+    plain.bad_items = {"a": AwayError("busy")}
+    run.batch(list("abcd"))
+    plain.bad_items = {"a": KeyError(), "c": ServerError("wrong password")}
+    with pytest.raises(ServerError):
+        run.wait(1)
+    del plain.bad_items["c"]
+    run.restart().wait()
+    assert ([row for rows in plain.written for row in rows], run.rejected) == (["B", "C", "D"], [("a", None)])
+
+
+def test_of_the_held_items_only_those_of_a_batch_that_has_failed_are_given_up():
+    run = Run(plain := Plain()).start()
+    plain.at_next("write", KeyError()).bad_items = {"b": AwayError("busy")}
+    run.batch(["a", "b"]).thread.step()
+    with pytest.raises(KeyError):
+        run.batch(["c"])
+    plain.bad_items.clear()
+    assert run.restart().wait(1).target.written == [["A"], ["B"]]
+
+
+def test_outside_a_run_a_sink_can_end_after_it_has_given_up_on_such_a_server(monkeypatch):
+    monkeypatch.setattr(outages, "VIRTUAL_PATIENCE", 0.0)
+    drive = standalone(plain := Plain()).batch(["a"])
+    plain.bad_items = {"b": AwayError("busy")}
+    with pytest.raises(AwayError):
+        drive.batch(["b"])
+    assert drive.node.accepts("in")
+    drive.finish()
+    assert plain.written == [["A"]]
 
 
 def test_a_timer_does_not_end_the_outage_of_a_write(monkeypatch):

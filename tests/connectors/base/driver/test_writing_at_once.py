@@ -1,5 +1,6 @@
 """A sink that writes rows as they come: its writes, retries, chores and marks, and what it tells the engine."""
 
+from contextlib import suppress
 from math import inf
 
 import pytest
@@ -197,9 +198,12 @@ def test_rows_count_as_written_from_just_before_their_commit():
     assert (run.node.holds, journal.written) == (0, [["A"]])
 
 
-def test_rows_whose_commit_has_failed_count_as_held_again():
-    run = Run(Journal(is_quick=False).at_next("commit", BlockingIOError())).start()
-    assert run.batch(["a"]).wait().node.holds == 1
+@pytest.mark.parametrize("error", [BlockingIOError(), KeyError()], ids=["for now", "for good"])
+def test_rows_whose_commit_has_failed_count_as_held_again(error):
+    run = Run(Journal(is_quick=False).at_next("commit", error)).start().batch(["a"])
+    with suppress(KeyError):
+        run.wait()
+    assert run.node.holds == 1
 
 
 def test_a_full_sink_takes_no_items_until_a_write_has_made_room(monkeypatch):
