@@ -43,7 +43,7 @@ class WaitingRows:
         self.first = 0
         """The number of `rows[0]`."""
         self.rows: list[Any] = []
-        """A row that was refused is replaced by None."""
+        """Among restored rows, None stands for one that was refused before."""
         # The item and the event time of each row. Both lists stay empty unless `can_refuse`.
         self._items: list[Any] = []
         self._times: list[float | None] = []
@@ -157,7 +157,7 @@ class WaitingRows:
         are_items_known = self.can_refuse and all(
             self._items[each - self.first] is not _ITEM_UNKNOWN for each in numbers
         )
-        failures = [self._take_refused(number, refused[number]) for number in numbers]
+        failures = [self._failure_of(number, refused[number]) for number in numbers]
         done = max(0, end - self.first)
         del self.rows[:done], self._items[:done], self._times[:done]
         self.first += done
@@ -176,11 +176,10 @@ class WaitingRows:
         del self.held[max(0, number - self.end) :]
         del self.rows[index:], self._items[index:], self._times[index:]
 
-    def _take_refused(self, number: int, error: Exception) -> tuple[Any, Exception, float | None]:
-        """Blank a refused row, and return the arguments with which to reject its item."""
+    def _failure_of(self, number: int, error: Exception) -> tuple[Any, Exception, float | None]:
+        """Return the arguments with which to reject the item of a refused row."""
         index = number - self.first
         row = self.rows[index]
-        self.rows[index] = None
         item, time = (self._items[index], self._times[index]) if self.can_refuse else (_ITEM_UNKNOWN, None)
         if item is _ITEM_UNKNOWN:
             # Rebuild the item from its row if the destination can; otherwise reject the row itself.
@@ -212,7 +211,7 @@ class WriteSize:
         # If even the shortest write is slow, the server is far away, and fewer rows would not make it quicker.
         target = max(self._target_seconds, 2 * self._shortest_seconds)
         rows_that_fit = rows * target / seconds if seconds > 0 else inf
-        if rows and seconds > target:
+        if seconds > target:
             self.rows = max(1, min(self.rows, int(rows_that_fit)))
         elif 2 * rows >= self.rows:  # a write that was less than half full says little about larger ones
             self.rows = int(min(self._max_rows, self._max_growth * self.rows, max(self.rows, rows_that_fit)))

@@ -150,6 +150,7 @@ MARK = {"writer": "m_r_1", "length": 7}
     ("states", "before", "after", "expected"),
     [
         pytest.param({0: A, 1: B}, [0, 1], [0, 1], {0: A, 1: B}, id="the same shards"),
+        pytest.param({0: rows("a")}, [], [0], {0: rows("a")}, id="a first writer"),
         pytest.param({0: A, 1: B}, [0, 1], [0, 1, 2], {0: A, 1: B, 2: moved()}, id="one more"),
         pytest.param({0: A, 1: B, 2: C}, [0, 1, 2], [1, 2], {1: B | moved(former(A, 0)), 2: C}, id="one less"),
         pytest.param({3: A}, [3], [4], {4: A}, id="an only writer keeps its files on any shard"),
@@ -328,7 +329,7 @@ def test_a_handover_goes_back_if_it_has_a_rollback(formers, goes_back):
 
 def test_what_is_left_to_do_stays_in_the_state_until_it_is_done_and_the_new_writer_has_begun():
     more = {"line": "r_2", "lost commits": True}
-    state = moved(former(rows("a", "x")), **more)
+    state = moved(former(rows("a", "x") | {"first": 0}), **more)
     saved, drive = deepcopy(state), Drive(Service())
     handover = Handover(drive.node, state["moved"])
     before = handover.added_to(B)

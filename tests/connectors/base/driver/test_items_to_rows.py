@@ -1,9 +1,11 @@
 """How items become rows, wait for a server that `row` needs, and leave by the port `error`."""
 
-from collections import UserList
+import weakref
+from collections import UserList, UserString
 
 import pytest
 
+from streamweave_lab import Written
 from streamweave_lab.connector_base.driver.waiting_rows import WriteSize
 from streamweave_lab.errors import AwayError, ServerError
 from streamweave_lab.graph.batch import Batch
@@ -57,7 +59,16 @@ def test_items_without_a_row_are_rejected_and_the_others_keep_their_times(times,
     refused = [("c", time_of("c")), ("e", time_of("e"))] if can_refuse else [("C", None), ("E", None)]
     assert plain.written == [["A", "C", "E"]]
     assert run.rejected == [("b", time_of("b")), ("d", time_of("d")), *refused]
-    assert [[time for time in times if time] for _, times in plain.taken] == [[1.0, 3.0, 5.0] if times else []]
+    assert plain.taken == [(["A", "C", "E"], [1.0, 3.0, 5.0] if times else [None] * 3 * can_refuse)]
+
+
+@pytest.mark.parametrize("can_refuse", [False, True])
+def test_an_item_is_not_kept_in_memory_when_its_row_is_written(can_refuse):
+    journal, item = Journal(), UserString("a")
+    journal.destination.can_refuse, journal.destination.row = can_refuse, str
+    run, kept = Run(journal).start().batch([item]), weakref.ref(item)
+    del item
+    assert (run.target.written, kept()) == ([["a"]], None)
 
 
 def test_a_row_must_not_be_none():
@@ -136,6 +147,7 @@ def test_the_wait_for_such_a_server_is_reported_until_it_answers():
     run = Run(plain := Plain(), store=True).start()
     plain.bad_items = {"a": AwayError("busy", retry_after=4)}
     assert run.batch(["a"]).wait(10).told == ["sink.waiting"]
+    assert "busy" in run.node._link.outage.why  # which the run's Status shows
     plain.bad_items.clear()
     assert run.wait(2).told == ["sink.waiting", "sink.continued"]
 
@@ -219,6 +231,11 @@ def test_a_row_that_a_repeated_write_refuses_again_is_rejected_once():
     assert run.node.snapshot() | {"writer": "w"} == numbered_rows(3, "D", "E")
 
 
+def test_a_row_that_has_left_before_the_checkpoint_does_not_leave_again():
+    remembering = type("Remembering", (Plain,), {"write": lambda self, pending: Written({7: ValueError()})})
+    assert in_virtual_time(remembering(), numbered_rows(7, None, "A"), store=True).commit().rejected == []
+
+
 @pytest.mark.parametrize(("methods", "item"), [({}, "A"), ({"item": lambda self, row: [row]}, ["A"])])
 def test_a_refused_row_from_a_checkpoint_leaves_as_what_the_destination_makes_of_it(methods, item):
     state = numbered_rows(7, None, "A")
@@ -253,10 +270,20 @@ def test_a_row_whose_item_is_not_known_is_never_given_back_as_an_item(can_refuse
     assert stopper.given_back == []
 
 
-def test_written_rows_are_not_held_if_a_rejection_interrupts_the_sink():
-    def interrupt(item, error, time):
-        raise error
+def interrupt(item, error, time):
+    raise error
 
+
+def test_a_batch_that_meets_the_rejection_of_an_earlier_row_is_lost_and_not_held():
+    run = Run(plain := Plain()).start()
+    plain.refuses, run.reject = {"A"}, interrupt
+    run.batch(["a"]).thread.step()
+    with pytest.raises(ValueError, match="A"):
+        run.batch(["b"])
+    assert (run.node.holds, run.driver.unwritten) == (0, 0)
+
+
+def test_written_rows_are_not_held_if_a_rejection_interrupts_the_sink():
     run = in_virtual_time(plain := Plain())
     plain.refuses = {"B"}
     plain.at_next("write", ConnectionError())

@@ -8,6 +8,8 @@ from streamweave_lab.graph.placement import Placement
 from tests.connectors.base.driver.by_hand import Ending, Plain, Run, numbered_rows, standalone
 from tests.messages import wording
 
+ON_SHARD = {"_placement": Placement(0, frozenset(), 1)}
+
 
 def started(target=None, state=None, **options):
     return Run(target or Plain(), state, store=True, **options).start()
@@ -201,6 +203,12 @@ def test_after_a_savepoint_rows_are_numbered_anew_unless_their_numbers_place_the
     assert (pending.writer != "w", pending.first, pending.rows) == (is_anew, 0 if is_anew else 7, ["A", "B"])
 
 
+def test_a_writer_that_takes_over_from_others_has_their_line_in_its_name():
+    state = {"moved": {"former": [], "refused": [], "line": "root_7"}}
+    [pending] = started(Plain(), state, _can_undo=True, **ON_SHARD).batch(["a"]).commit().target.writes
+    assert pending.writer.endswith("_root_7")
+
+
 class Counting(Plain):
     """Has 9 rows."""
 
@@ -210,9 +218,6 @@ class Counting(Plain):
 
 class CountingAndPlacing(Counting, Ending):
     pass
-
-
-ON_SHARD = {"_placement": Placement(0, frozenset(), 1)}
 
 
 @pytest.mark.parametrize(("target", "rows"), [(Counting, "AB"), (Plain, "A")])

@@ -151,6 +151,19 @@ def test_a_restart_does_not_wait_for_the_end_of_a_pause():
     assert run.restart().wait().target.written == [["A"]]
 
 
+def test_a_restart_wakes_the_sink_although_a_timer_was_due_before_it():
+    run = Run(journal := Journal()).start()
+    run.driver.look_soon()
+    run.restart().wait()
+    assert journal.calls == ["look"]
+
+
+def test_the_last_barrier_waits_for_an_end_that_cannot_begin_yet():
+    run = Run(Journal())
+    run.node.finished()
+    assert not run.driver.lets_barrier_pass(ends=True)
+
+
 def test_a_barrier_waits_for_a_job_without_rows_that_is_to_be_repeated():
     run = Run(journal := Journal().at_next("finish", BlockingIOError())).start()
     run.node.finished()
@@ -273,6 +286,12 @@ def test_a_chore_that_has_failed_comes_before_the_next_rows_also_after_a_restart
         run.wait()
     run.restart().batch(["a"]).wait()
     assert journal.calls == ["CHORE", "CHORE", "look", "append"]
+
+
+def test_a_chore_that_a_failed_append_leaves_comes_before_the_next_attempt():
+    run = Run(journal := Journal().at_next("append", *[BlockingIOError()] * 2)).start().batch(["a"])
+    journal.add_chore()
+    assert run.wait(1).target.calls == ["append", "append", "CHORE", "append"]
 
 
 def test_a_long_chore_is_no_outage():
