@@ -128,13 +128,12 @@ class LinesTakingBack:
             if note := self._ledger.read(writer, start):
                 if end is None and self._is_followed(writer):
                     self._reasons.append(f"another run has written to {self._path} since")
-                    end = first_removed  # nothing of this stretch is removed
                 else:
                     max_lines = None if end is None else end - first_removed
                     emptied_file = self._cut(json.loads(note), staying=first_removed - start, max_lines=max_lines)
             # Move the empty note back, so that a repeated rollback skips what is done.
             self._ledger.add(writer, first_removed)
-            if end is not None and end > first_removed:
+            if end is not None:
                 self._ledger.remove(writer, end)
             if emptied_file not in (None, self._path):  # a numbered or spare file
                 emptied_file.unlink()
