@@ -33,6 +33,10 @@ def _nothing(*_):
     pass
 
 
+class _Killed(BaseException):
+    pass
+
+
 class OnLoop(Drive):
     """A sink in a run on one event loop."""
 
@@ -154,6 +158,18 @@ class Output:
             opened = os.fstat(descriptor)
             places = (self.folder, *self.folder.rglob("*"))
             self.on_sync(next(place.name for place in places if os.path.samestat(opened, place.lstat())))
+
+    def kill_at_sync(self, is_fatal, work):
+        """Call `work`, and end it at the first fsync of a name that `is_fatal`."""
+
+        def die(name):
+            if is_fatal(name):
+                raise _Killed
+
+        self.on_sync = die
+        with suppress(_Killed):
+            work()
+        self.on_sync = None
 
     def watch_syncs(self):
         """Return a list that gets the name of all that is synced from now on, each with the `files` at that moment."""

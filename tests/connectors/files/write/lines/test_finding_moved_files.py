@@ -121,8 +121,9 @@ def test_a_renamed_file_is_sought_the_further_the_more_is_known_of_it(out, to, f
     ("name", "age", "is_found"),
     [("rows.1", 0, True), ("rows.1", 60, True), ("rows.1", 61, False), ("other.1", 0, False)],
 )
-def test_a_copy_is_taken_only_if_it_is_named_alike_and_not_older_than_the_lines(out, name, age, is_found):
-    mark = marked(out)
+@pytest.mark.parametrize("known_by", ["tail", "head"])
+def test_a_copy_is_taken_only_if_it_is_named_alike_and_not_older_than_the_lines(out, name, age, is_found, known_by):
+    mark = marked(out, known_by)
     out.put(name, "1;2;")
     out.put(ROWS, "")
     os.utime(out.folder / name, (NOW - age, NOW - age))

@@ -101,6 +101,12 @@ def test_files_are_filled_exactly_to_their_limit_however_the_commits_come(out, b
     assert (worker.events, worker.saved()["layout"][0]) == ([], [])
 
 
+def test_a_line_gets_its_place_after_one_that_is_not_written_yet(out):
+    worker = out.worker(mode="append")
+    commit_before_writing(worker, [1], [2])
+    assert (out.files(), worker.events) == ({ROWS: "1;2;"}, [])
+
+
 def test_a_line_begins_the_next_file_when_the_present_one_has_its_age(out):
     worker = out.worker(max_seconds=10)
     for seconds, lines in ((5, [1]), (9, [2]), (1, [3]), (9, [4]), (1, []), (10, []), (10, [5])):
@@ -204,6 +210,16 @@ def test_a_file_that_takes_the_place_of_planned_lines_gets_none_of_them_even_whe
     assert worker.sleep(0).events == [SPARED] * 2
 
 
+def test_an_overwritten_file_is_left_for_the_next_number_once_all_planned_lines_are_written(out):
+    worker = out.worker(max_bytes=100)
+    worker.commit([0])
+    state = worker.saved([1])
+    out.put(part(1), "7;")
+    worker.commit([2])
+    worker.commit([3])
+    assert out.files() == {part(1): "7;", spare(state, 1): "1;", spare(state, 2): "2;", part(2): "3;"}
+
+
 def test_a_folder_that_takes_the_name_of_the_next_file_is_avoided_too(out):
     worker = out.worker(max_bytes=100)
     state = worker.saved([1])
@@ -212,10 +228,10 @@ def test_a_folder_that_takes_the_name_of_the_next_file_is_avoided_too(out):
     assert out.files() == {spare(state, 0): "1;"}
 
 
-def test_the_next_worker_completes_half_a_first_line_of_an_earlier_release(out):
+def test_the_next_worker_completes_half_a_first_line(out):
     worker = out.worker(max_bytes=100)
-    worker.commit()
     state = worker.saved([11])
+    out.kill_at_sync(lambda name: name == part(1), lambda: worker.node.committed(state))
     out.put(part(1), "1")
     out.worker(state, max_bytes=100).commit()
     assert out.files() == {part(1): "11;"}

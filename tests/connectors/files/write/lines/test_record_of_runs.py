@@ -32,7 +32,8 @@ def filled(out, text, *keeps_all):
 def test_each_entry_is_on_the_disk_and_so_is_the_name_of_a_new_record(out):
     synced = []
     out.on_sync = lambda name: synced.append((name, len(Record(out.path).entries)))
-    filled(out, "a1 a2")
+    filled(out, "a1")
+    filled(out, "a2")
     assert synced == [(RECORD, 1), ("out", 1), (RECORD, 2)]
 
 

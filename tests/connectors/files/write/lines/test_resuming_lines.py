@@ -173,6 +173,18 @@ def test_a_renamed_file_that_was_empty_at_the_checkpoint_is_known_by_its_first_l
     assert out.files() == {"rows.1": "", ROWS: ""}
 
 
+@pytest.mark.parametrize("known_by", ["its lines at the checkpoint", "its lines when the run left it"])
+def test_a_renamed_file_needs_no_first_line_on_record_if_its_content_is_known(out, known_by):
+    run, had_lines = out.start(store=False), known_by == "its lines at the checkpoint"
+    state = run.saved([1] * had_lines)
+    run.batch([2])
+    out.move(ROWS, "rows.1")
+    if not had_lines:
+        run.look().batch([3])
+    assert out.start(state).changes() == [MOVED]
+    assert out.files() == {"rows.1": "1;" * had_lines, ROWS: ""}
+
+
 def test_a_file_with_its_inode_and_another_first_line_stays_with_a_warning(out):
     run = out.start()
     state = run.saved()
@@ -204,8 +216,9 @@ def test_whole_lines_are_kept_and_counted_and_a_later_resume_can_still_remove_th
     whole = out.files()
     out.add(ROWS, half)
     run = out.start(state, keep=True)
-    assert (out.files(), run.later_rows(), run.changes()) == (whole, len(later), [TORN] if half else [])
+    assert (out.files(), run.later_rows()) == (whole, len(later))
     second = run.saved([8])
+    assert run.changes() == ([TORN] if half else [])
     run.batch([9])
     assert out.start(second).later_rows() == 1
     assert out.files() == whole | {ROWS: f"{whole[ROWS]}8;"}
@@ -304,6 +317,17 @@ def test_a_complete_file_stays_whole_if_another_run_has_begun_the_next(out):
     out.start(between_files).batch([4])
     out.start(first)
     assert out.files() == {part(1): "1;2;3;", ROWS: "7;"}
+
+
+def test_the_parts_of_a_run_are_numbered_without_a_gap_which_would_look_like_forgotten_ones(out):
+    run = out.start()
+    state = run.saved([1])
+    out.add(ROWS, "7;")
+    run.batch([2])
+    out.start(state, max_bytes=4).batch([2])
+    out.start(mode="append")
+    out.start(state)
+    assert [entry["part"] for entry in Record(out.path).after(state["run"], 0)] == [1, 2, 3, 4]
 
 
 # --- A checkpoint of the first release ---

@@ -1,6 +1,6 @@
 """A rollback removes the lines of all later writers, on loops and on shards, and says why if some must stay."""
 
-from contextlib import closing, suppress
+from contextlib import closing
 from hashlib import sha256
 from itertools import count
 
@@ -78,13 +78,22 @@ def test_the_saved_writer_loses_its_later_lines_and_files(out, place, saved):
     ]
 
 
-def test_the_file_of_a_shard_is_emptied_and_that_of_no_other_is_touched(out):
+def test_the_notes_of_removed_lines_go_with_them(out):
+    worker = out.worker(max_bytes=4)
+    state = worker.commit([1])
+    worker.commit([2, 3, 4, 5])
+    roll_back(out, state)
+    assert Ledger(out.path).numbers() == {state["writer"]: [0, 1]}
+
+
+@pytest.mark.parametrize(("saved", "left"), [([], ""), ([0], "0;")])
+def test_the_file_of_a_shard_is_cut_and_no_other_is_touched(out, saved, left):
     out.put(ROWS, "7;")
     worker = out.worker(shard=1, mode="append")
-    state = worker.commit()
+    state = worker.commit(saved)
     worker.commit([1, 2])
     assert roll_back(out, state, shard=1) == (2, [])
-    assert out.files() == {ROWS: "7;", SHARD: ""}
+    assert out.files() == {ROWS: "7;", SHARD: left}
 
 
 @pytest.mark.parametrize("old", ["7", "7" * 2000], ids=["short", "long"])
@@ -92,11 +101,32 @@ def test_lines_are_removed_from_a_renamed_file_that_keeps_what_it_had_before(out
     out.put(ROWS, old)
     worker = out.worker(mode="append")
     state = worker.commit()
-    worker.commit([1, 2])
+    unwritten = worker.saved([1, 2])
+    out.add(ROWS, ";1;2")  # as a worker leaves it that dies while it writes
+    worker.node.committed(unwritten)
     out.move(ROWS, "yesterday")
     worker.commit([3])
     assert roll_back(out, state) == (3, [])
     assert out.files() == {"yesterday": f"{old};", ROWS: ""}
+
+
+def test_lines_are_removed_from_the_copy_of_a_file_that_was_emptied(out):
+    worker = out.worker()
+    state = worker.commit([1])
+    worker.commit([2])
+    out.put("rows.1", "1;2;")
+    out.put(ROWS, "")
+    assert roll_back(out, state) == (1, [])
+    assert out.files() == {"rows.1": "1;", ROWS: ""}
+
+
+def test_a_later_writer_on_a_shard_loses_its_numbered_files_and_no_other_appears(out):
+    write(out, "loop", [])
+    out.delete(ROWS)
+    state = write(out, "worker", [1], max_bytes=4)
+    write(out, "worker", [2, 3, 4], successor(state, 1), max_bytes=4)
+    assert roll_back(out, state) == (3, [])
+    assert out.files() == {part(1): "1;"}
 
 
 def test_a_later_writer_on_a_loop_loses_the_files_that_it_has_rotated(out):
@@ -145,23 +175,12 @@ def test_a_note_whose_line_was_never_written_is_no_reason_to_warn(out):
     assert roll_back(out, state) == (0, [])
 
 
-class Killed(BaseException):
-    pass
-
-
 @pytest.mark.parametrize("step", range(12))
 def test_a_rollback_that_is_killed_at_any_sync_is_completed_by_the_next(out, step):
-    def die_at_step(_):
-        if next(steps) == step:
-            raise Killed
-
     worker, steps = out.worker(max_bytes=4), count()
     state = worker.commit([1])
     worker.commit([2, 3, 4, 5])
-    out.on_sync = die_at_step
-    with suppress(Killed):
-        roll_back(out, state)
-    out.on_sync = None
+    out.kill_at_sync(lambda _: next(steps) == step, lambda: roll_back(out, state))
     assert roll_back(out, state)[1] == []
     assert {name: lines for name, lines in out.files().items() if lines} == {part(1): "1;"}
 
