@@ -121,7 +121,7 @@ class LinesTakingBack:
 
     def _remove_stretches(self, writer: str, since: int) -> None:
         """Remove a writer's lines from the number `since` on, one stretch at a time."""
-        end = None  # the number after the last line of the stretch; not known for the newest
+        end: int | None = None  # the number after the last line of the stretch; not known for the newest
         for start in reversed(self._ledger.numbers().get(writer, ())):
             first_removed = max(start, since)
             emptied_file = None

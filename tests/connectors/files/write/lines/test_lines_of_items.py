@@ -11,6 +11,7 @@ from msgspec import Struct
 from streamweave_lab.connectors import JSONLinesFile
 from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.connectors.files.write.lines.staged import LinesFormat
+from streamweave_lab.connectors.files.write.on_columns import texts  # noqa: F401 - too slow to import in a test
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.on_columns import AllNeedRows
 from streamweave_lab.testing import Drive
