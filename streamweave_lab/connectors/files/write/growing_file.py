@@ -30,8 +30,8 @@ TAIL = 1024
 """How many of a file's last bytes go into its mark."""
 
 Change = Literal["", "deleted", "moved", "replaced", "cut", "longer"]
-"""The ways in which another program can change a file: not at all, delete it, rename it, put another file at its path,
-shorten it, or append to it."""
+"""The ways in which another program can change a file: not at all, delete it, rename it, rename it and put another
+file at its path, shorten it, or append to it."""
 
 
 class GrowingFile:
@@ -126,7 +126,7 @@ class GrowingFile:
         opened = os.fstat(self._file.fileno())
         try:
             if not os.path.samestat(opened, self.path.stat()):
-                return "replaced"
+                return "replaced" if opened.st_nlink else "deleted"
         except (FileNotFoundError, NotADirectoryError):
             return "moved" if opened.st_nlink else "deleted"
         if opened.st_size == self.size:

@@ -270,6 +270,14 @@ def test_lines_go_to_the_renamed_file_while_no_new_one_can_be_opened_with_one_wa
     assert run.events == [*map(changed, warnings)] * 2
 
 
+def test_no_line_goes_to_a_deleted_file_if_a_folder_has_taken_its_name(out):
+    run = out.start().batch([1])
+    out.path.unlink()
+    out.path.mkdir()
+    with pytest.raises(IsADirectoryError):
+        run.batch([2])
+
+
 def test_no_line_goes_to_a_deleted_file_if_no_new_one_can_be_opened(out):
     run = out.start().batch([1])
     shutil.rmtree(out.folder)
