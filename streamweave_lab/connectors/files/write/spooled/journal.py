@@ -58,12 +58,11 @@ class LockedSpools(Undoable):
 
     def close(self) -> None:
         """Make a file of the rows so far, because this run may never be resumed, and release the files."""
-        has_begun = self._has_begun
-        self._has_begun = False  # so that a second call writes nothing
         try:
-            if has_begun:
+            if self._has_begun:
                 self._finish_all()
         finally:
+            self._has_begun = False  # so that a second call writes nothing
             self._release()
 
     def _acquire_lock(self) -> None:
@@ -222,7 +221,8 @@ class SpoolJournal(LockedSpools):
 
     def _finish_file(self) -> None:
         number = self._part.number
-        self._open_spool()  # creates it, if the file has no rows
+        if not self._part.rows:  # otherwise a spool that somebody has deleted would become a file without its rows
+            self._open_spool()  # creates it
         self._close_spool()
         self._spools.finish(self._writer, number, self._schema or self._spools.format.schema)
         self._is_full = False

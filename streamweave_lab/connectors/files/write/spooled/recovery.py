@@ -206,8 +206,8 @@ class Recovery:
                 part.rows += 1
                 part.checksum = zlib.crc32(row, part.checksum or 0)
         if path.stat().st_size > part.size:
-            truncate_durably(path, part.size)
             self._warn(f"a crash has left half a row for {self._file_path(number)}, which was removed")
+        truncate_durably(path, part.size)  # also without half a row, because the run may have died before its sync
         return part
 
     def _take_back_file(self) -> None:

@@ -297,8 +297,9 @@ def test_a_stop_that_cannot_write_its_file_releases_the_rows_for_a_resume(out, d
 def test_a_spool_that_was_deleted_is_an_error_and_gives_no_file(out):
     drive = out.started().batch(numbered(2))
     out.spools()[0].unlink()
-    with pytest.raises(FileNotFoundError, match=wording("cannot be written")):
-        drive.node.finished()
+    for step in (drive.node.finished, journal_of(drive).close):  # the failed run tries again when it closes
+        with pytest.raises(FileNotFoundError, match=wording("cannot be written")):
+            step()
     assert out.files() == {}
 
 

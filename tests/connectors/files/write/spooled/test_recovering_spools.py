@@ -145,6 +145,15 @@ def test_a_cut_spool_is_on_the_disk_before_the_file_with_its_rows_is_deleted(out
     assert disk.among(*steps) == steps
 
 
+def test_kept_rows_are_on_the_disk_before_the_next_checkpoint_counts_them(out, disk):
+    mark = interrupted(out, 0, 2)
+    disk.steps.clear()  # a killed process has not synced its spool
+    drive, _ = out.resumed(mark, keep=True)
+    drive.node.snapshot()
+    drive.node.make_durable()
+    assert "sync spool" in disk.steps
+
+
 # --- Rows whose columns an earlier release has not saved ---
 
 
