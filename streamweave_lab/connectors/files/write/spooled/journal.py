@@ -148,7 +148,6 @@ class SpoolJournal(LockedSpools):
         """Count the present file as full if it is old enough. The driver calls this at the time `due`."""
         if self.due is not None and self._sink.clock.now() >= self.due:
             self._is_full = True
-            self.due = None
 
     def next_chore(self) -> Callable[[], None] | None:
         """Return the work of finishing a full file, for the sink's thread; None if there is none."""
