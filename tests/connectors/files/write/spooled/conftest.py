@@ -1,6 +1,14 @@
+import os
+
 import pytest
 
 from tests.connectors.files.write.spooled.output import Disk, Output
+
+
+@pytest.fixture(autouse=True)
+def _no_waiting_for_the_disk(monkeypatch):
+    """No power fails here. The tests of what is synced, and when, take the fixture `disk`."""
+    monkeypatch.setattr(os, "fsync", lambda _: None)
 
 
 @pytest.fixture

@@ -43,15 +43,12 @@ class Output:
     def resumed(self, mark, *, keep=False, **settings):
         """Return a resumed sink, and how many rows it has found after `mark`."""
         drive = self.opened(**settings)
-        return drive, self.go_back(drive, mark, keep=keep)
-
-    def go_back(self, drive, mark, *, keep=False):
         driver = drive.node._driver
         driver.is_resumed, driver._mark = True, mark
         driver.check()
         driver.go_back(["queue"] if keep else [])
         told = [text for event, text, _ in drive.events if event == ("sink.rows_kept" if keep else "sink.rows_removed")]
-        return int(told[0].split()[2]) if told else 0
+        return drive, int(told[0].split()[2]) if told else 0
 
     def worker(self, state=None, **settings):
         return OnWorker(self.sink(**settings), state)

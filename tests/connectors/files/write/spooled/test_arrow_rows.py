@@ -92,6 +92,12 @@ def test_a_column_gets_the_type_of_its_first_value_and_fields_of_folders_get_non
     assert table_of(row_format, rows) == pa.table({"a": [None, 1, None], "b": [None, None, "x"]})
 
 
+@either_way
+def test_a_file_has_its_columns_although_they_have_no_value(encode):
+    row_format = parquet()
+    assert table_of(row_format, encode(row_format, [{"a": None}])) == pa.table({"a": [None]})
+
+
 def test_a_type_that_was_learned_from_columns_holds_for_later_items():
     row_format = parquet()
     rows = by_rows(row_format, [{"a": None}]) + by_columns(row_format, [{"a": 1.5}]) + by_rows(row_format, [{"a": 2}])
@@ -196,7 +202,6 @@ def test_a_spool_that_ends_in_a_row_gives_no_file(tmp_path, missing):
         ([n % 300 for n in range(400)], True),
         ([n // 2 for n in range(400)], True),
         ([None] * 390 + [*range(10)], True),
-        ([[n] for n in range(400)], True),
     ],
 )
 def test_a_column_has_a_dictionary_unless_its_values_are_seen_to_differ(monkeypatch, values, has_dictionary):
@@ -206,9 +211,24 @@ def test_a_column_has_a_dictionary_unless_its_values_are_seen_to_differ(monkeypa
     assert pq.read_metadata(file).row_group(0).column(0).has_dictionary_page == has_dictionary
 
 
+def test_the_values_in_a_list_have_a_dictionary_too(monkeypatch):
+    monkeypatch.setattr(arrow_format, "_BATCH_ROWS", 400)
+    row_format = parquet()
+    file = file_of(row_format, by_rows(row_format, [{"a": [1], "b": n} for n in range(400)]))
+    assert pq.read_metadata(file).row_group(0).column(0).has_dictionary_page
+
+
+@pytest.mark.skipif(not hasattr(pa, "decimal32"), reason="older releases of pyarrow lack this type")
+def test_values_that_arrow_cannot_compare_have_a_dictionary(monkeypatch):
+    monkeypatch.setattr(arrow_format, "_BATCH_ROWS", 2)
+    row_format = parquet({"a": pa.decimal32(8, 2)})
+    file = file_of(row_format, by_rows(row_format, [{"a": 1}] * 2))
+    assert pq.read_metadata(file).row_group(0).column(0).has_dictionary_page
+
+
 # --- A resume ---
 
-REQUIRED = pa.schema([("a", pa.int64()), ("b", pa.string()), pa.field("c", pa.int64(), nullable=False)])
+REQUIRED = pa.schema({"a": pa.int64(), "b": pa.string(), "c": pa.int64()}).append(pa.field("d", pa.int64(), False))
 
 
 @pytest.mark.parametrize(

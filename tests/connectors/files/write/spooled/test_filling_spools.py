@@ -99,7 +99,7 @@ class SetClock(VirtualClock):
 def test_each_file_is_finished_when_its_first_row_has_waited_for_max_seconds(out):
     drive = out.started(max_seconds=10, max_rows=3).sleep(20).batch(numbered(1)).sleep(5).batch(numbered(1, 4))
     journal_of(drive.sleep(9.5)).look()
-    assert out.files() == {1: [0, 1, 2]}
+    assert (out.files(), journal_of(drive).next_chore()) == ({1: [0, 1, 2]}, None)
     drive.sleep(0.5)
     assert out.files() == {1: [0, 1, 2], 2: [3]}
     journal_of(drive.sleep(100)).look()
@@ -147,7 +147,7 @@ def test_a_new_run_numbers_its_first_file_after_those_that_it_keeps(out, before,
     assert out.files() == files
 
 
-def test_the_staged_rows_of_a_killed_run_are_given_up_only_by_replace(out):
+def test_the_staged_rows_of_a_killed_run_are_given_up_only_by_replace(out, disk):
     kill(out.started().batch(numbered(2)))
     (out.hidden / "other-1.spool").touch()
     journal = journal_of(out.opened(mode="append"))
@@ -155,6 +155,7 @@ def test_the_staged_rows_of_a_killed_run_are_given_up_only_by_replace(out):
         with pytest.raises(FileExistsError, match=wording("rows are left in a spool")):
             step()
     journal.close()
+    disk.before["remove schema"] = lambda: next(out.hidden.glob("*.schema")).unlink()  # another worker is quicker
     drive = out.started(mode="replace")
     assert (out.spools(), [*out.hidden.glob("*.schema")]) == ({}, [])
     drive.batch(numbered(7, 8)).finish()
@@ -227,6 +228,19 @@ def test_a_stop_makes_a_file_of_the_rows_so_far(out, is_resumed):
         drive, _ = out.resumed(mark)
     drive.node.closed()
     assert (out.files(), out.spools()) == ({0: [0]}, {})
+
+
+def test_a_resume_after_the_end_continues_the_only_file(out):
+    mark = out.started().batch(numbered(1)).finish().node.snapshot()
+    out.resumed(mark)[0].batch(numbered(1, 2)).finish()
+    assert out.files() == {0: [0, 1]}
+
+
+def test_a_resume_after_the_end_does_not_miss_a_numbered_file_that_was_taken_away(out):
+    mark = out.started(max_rows=5).batch(numbered(1)).finish().node.snapshot()
+    out.file(1).unlink()
+    drive = out.resumed(mark, max_rows=5)[0].batch(numbered(1, 2)).finish()
+    assert (out.files(), drive.events) == ({2: [1]}, [])
 
 
 def test_a_stop_does_the_chores_that_are_left(out):

@@ -5,8 +5,10 @@ import os
 
 import pytest
 
+from streamweave_lab.connectors import CSVFile
 from streamweave_lab.connectors.files.write.spooled import csv_file, recovery
 from streamweave_lab.errors import StateError
+from streamweave_lab.testing import Drive
 from tests.connectors.driven import kill
 from tests.connectors.files.write.spooled.output import FOREIGN, journal_of, warnings_of
 from tests.connectors.on_worker import numbered
@@ -137,6 +139,17 @@ def test_numbered_files_go_when_a_run_returns_to_a_checkpoint_from_before_it_had
     assert (rows, out.files()) == (4, {0: [0, 99]})
 
 
+def test_a_partition_whose_file_the_user_has_named_is_continued_after_a_stop(tmp_path):
+    sink = CSVFile("rows", tmp_path / "rows-{n}.csv", partition_by="n")
+    first = Drive(sink).batch([{"n": 1}])
+    mark = first.node.snapshot()
+    stop(first)
+    drive = Drive(sink)
+    drive.node.restore(mark)
+    drive.batch([{"n": 1}]).finish()
+    assert {file.name: file.read_bytes() for file in tmp_path.glob("rows*")} == {"rows-1.csv": b"n\r\n1\r\n1\r\n"}
+
+
 def test_a_cut_spool_is_on_the_disk_before_the_file_with_its_rows_is_deleted(out, disk):
     mark = interrupted(out, 1, 2, max_rows=2)
     disk.steps.clear()
@@ -175,6 +188,15 @@ def test_kept_rows_without_known_columns_are_set_aside_with_a_warning(out, max_r
     places = [*out.hidden.glob("*.rows")]
     assert (rows, out.files(), [place.read_bytes() for place in places]) == (written, files, aside)
     assert warnings_of(drive) == [(wording("rows are set aside", place=place), "warning") for place in places]
+
+
+def test_a_spool_without_a_whole_row_is_not_set_aside(out):
+    mark = interrupted(out, 0, 3, max_rows=2)
+    (out.hidden / f"{mark['writer']}.schema").unlink()
+    out.file(1).unlink()
+    os.truncate(out.spools()[2], 0)
+    drive, _ = out.resumed(mark, keep=True, max_rows=2)
+    assert ([*out.hidden.glob("*.rows")], out.spools(), drive.events) == ([], {}, [])
 
 
 def test_kept_rows_have_the_columns_of_the_checkpoint_if_no_others_were_saved(out):
@@ -252,12 +274,15 @@ def test_a_file_that_only_has_the_next_name_is_neither_counted_nor_deleted(out, 
     assert (rows, out.files(), warnings_of(drive)) == (0, {1: [0, 1], 2: FOREIGN}, [])
 
 
-@pytest.mark.parametrize("has_columns", [True, False])
-def test_the_number_of_a_kept_file_that_was_taken_away_is_not_used_again(out, has_columns):
+def test_a_later_file_may_be_taken_away_while_it_is_removed(out, disk):
+    mark = interrupted(out, 0, 2, max_rows=2)
+    disk.before["remove csv"] = out.file(1).unlink
+    assert (out.resumed(mark, max_rows=2)[1], out.files()) == (2, {})
+
+
+def test_the_number_of_a_kept_file_that_was_taken_away_is_not_used_again(out):
     mark = interrupted(out, 0, 2, max_rows=2)
     out.file(1).unlink()
-    if not has_columns:
-        (out.hidden / f"{mark['writer']}.schema").unlink()
     go_on(out.resumed(mark, keep=True, max_rows=2)[0])
     assert out.files() == {2: [99]}
 

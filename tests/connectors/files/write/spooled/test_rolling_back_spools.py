@@ -79,12 +79,13 @@ def test_the_rows_of_the_savepoint_end_in_finished_files_and_later_ones_go(out, 
 
 
 @pytest.mark.usefixtures("with_store")
-def test_writers_that_began_after_the_savepoint_lose_all_files_and_staged_rows(out):
-    state = on_loop(out, 1, 2)
+@pytest.mark.parametrize("run", [on_loop, on_worker])
+def test_writers_that_began_after_the_savepoint_lose_all_files_and_staged_rows(out, run):
+    state = run(out, 1, 2, max_rows=2)
     follower(out, state, 1, max_rows=1).batch(numbered(2, 4)).finish()
     kill(follower(out, state, 2, max_rows=5).batch(numbered(4, 7)))
     assert roll_back(out, state) == 6
-    assert (out.files(), out.spools(), noted(out)) == ({0: [0]}, {}, [[0]])
+    assert (out.files(), out.spools(), noted(out)) == ({1: [0]}, {}, [[1]])
 
 
 @pytest.mark.usefixtures("with_store")

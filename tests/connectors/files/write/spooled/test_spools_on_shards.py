@@ -124,10 +124,12 @@ def test_a_worker_that_does_not_know_that_its_writer_has_begun_keeps_the_staged_
 
 
 def test_a_repeated_commit_does_not_bring_back_a_file_that_was_taken_away(out):
-    pending = Shard(out, max_rows=2).commit(numbered(2))
+    shard = Shard(out, max_rows=2)
+    commits = [shard.commit([item]) for item in numbered(2)]
     out.file(1).unlink()
-    Shard(out, pending, max_rows=2).destination.write(pending)
-    assert (out.files(), out.spools()) == ({}, {})
+    for pending in commits:
+        Shard(out, pending, max_rows=2).destination.write(pending)
+        assert (out.files(), out.spools()) == ({}, {})
 
 
 @pytest.mark.parametrize("step", ["sync spool", "sync draft", "rename draft"])
