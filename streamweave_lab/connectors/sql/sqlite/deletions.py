@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import sqlite3
 
-from streamweave_lab.connectors.sql.sqlite.statements import exists
 from streamweave_lab.connectors.sql.statements import quote
 
 DELETED = "_streamweave_deleted"
@@ -42,25 +41,27 @@ class Deletions:
 
     @property
     def is_complete(self) -> bool:
-        """Whether all deletions were recorded and no id has changed. False if the table was dropped and recreated."""
-        return exists(self._db, self._trigger, "trigger") and exists(self._db, self._index, "index")
+        """Whether all deletions were recorded and no id has changed. False if a new table has taken the name."""
+        query = "SELECT count(*) FROM sqlite_master WHERE tbl_name = ? COLLATE NOCASE AND name COLLATE NOCASE IN (?, ?)"
+        return bool(self._db.execute(query, (self._table, self._trigger, self._index)).fetchone() == (2,))
 
     def start(self) -> None:
         """Record deletions from now on."""
-        if self.is_complete:
-            return
         table = quote(self._table)
         name = "'" + self._table.replace("'", "''") + "'"  # a literal, because a trigger takes no parameters
         # The index below needs a column, and any will do.
         [(column,)] = self._db.execute("SELECT name FROM pragma_table_info(?) LIMIT 1", (self._table,)).fetchall()
         self._db.execute(f"INSERT OR IGNORE INTO {WATCHED} VALUES (?, 0)", (self._table,))
+        # A table that was renamed has taken its trigger and its index along.
+        self._db.execute(f"DROP TRIGGER IF EXISTS {quote(self._trigger)}")
+        self._db.execute(f"DROP INDEX IF EXISTS {quote(self._index)}")
         self._db.execute(
-            f"CREATE TRIGGER IF NOT EXISTS {quote(self._trigger)} AFTER DELETE ON {table} "
+            f"CREATE TRIGGER {quote(self._trigger)} AFTER DELETE ON {table} "
             f"WHEN OLD.rowid >= (SELECT since FROM {WATCHED} WHERE name = {name}) "
             f"BEGIN INSERT INTO {DELETED} VALUES ({name}, OLD.rowid); END"
         )
         # VACUUM may change the row ids of a table without an index. So add one, which `WHERE 0` keeps empty.
-        self._db.execute(f"CREATE INDEX IF NOT EXISTS {quote(self._index)} ON {table} ({quote(column)}) WHERE 0")
+        self._db.execute(f"CREATE INDEX {quote(self._index)} ON {table} ({quote(column)}) WHERE 0")
 
     def ignore_before(self, row_id: int) -> None:
         """Stop recording deletions of rows with smaller ids."""

@@ -26,7 +26,7 @@ from operator import itemgetter
 from typing import Literal
 from uuid import uuid4
 
-from streamweave_lab.connectors.sql.sqlite.deletions import Deletions, IdRange
+from streamweave_lab.connectors.sql.sqlite.deletions import WATCHED, Deletions, IdRange
 from streamweave_lab.connectors.sql.sqlite.statements import exists
 from streamweave_lab.connectors.sql.statements import quote
 from streamweave_lab.errors import StateError
@@ -48,6 +48,8 @@ _ON_A_SHARD = -1
 _NO_ROWS = (0, -1)
 """An empty range, for a snapshot without rows here. It shows that the database knows the snapshot. Queries skip it
 with `last >= first`."""
+_LOST_ROWS = (-1, -2)
+"""Another empty range, for rows that cannot be recognised any more, because their table was recreated."""
 _LATER = f"FROM {JOURNAL} WHERE writer = ? AND sequence > ?"
 """The part of a statement that selects a writer's ranges after a snapshot."""
 
@@ -116,6 +118,16 @@ class Journal:
             return
         of_table = f"writer IN (SELECT writer FROM {WRITERS} WHERE name = ?)"
         self._db.execute(f"UPDATE OR REPLACE {JOURNAL} SET first = 0, last = -1 WHERE {of_table}", (self._name,))
+
+    def watch_deletions(self) -> None:
+        """Record deletions from now on. If that was interrupted, the ids in the journal may mean rows of others."""
+        if not self.deletions.is_complete:
+            self._db.execute(
+                f"UPDATE OR REPLACE {JOURNAL} SET first = ?, last = ? WHERE last >= first "
+                f"AND writer IN (SELECT writer FROM {WRITERS} JOIN {WATCHED} USING (name) WHERE name = ?)",
+                (*_LOST_ROWS, self._name),
+            )
+            self.deletions.start()
 
     def before_rows(self) -> None:
         """Prepare for rows that are about to be written in the open transaction."""
@@ -211,7 +223,7 @@ class Journal:
         if not exists(self._db, WRITERS) or self._since(writer) is None:
             self.create(since=_ON_A_SHARD)
             self._add(writer, first, *_NO_ROWS)  # marks from where the journal knows this writer's rows
-        self.deletions.start()
+        self.watch_deletions()
         self._remove_deleted()
         before = self._last_row()
         yield
@@ -250,8 +262,8 @@ class Journal:
         return rows, all_deleted and reaches_back
 
     def _ranges_after(self, writer: str, sequence: int) -> list[IdRange]:
-        query = f"SELECT first, last {_LATER} AND last >= first ORDER BY 1, 2"
-        return merge_ranges(self._db.execute(query, (writer, sequence)).fetchall())
+        query = f"SELECT first, last {_LATER} AND (last >= first OR (first, last) = (?, ?)) ORDER BY 1, 2"
+        return merge_ranges(self._db.execute(query, (writer, sequence, *_LOST_ROWS)).fetchall())
 
     def _since(self, writer: str) -> int | None:
         """Return the `since` with which a writer is registered, or None if it is not."""
@@ -283,7 +295,7 @@ class Journal:
         if deletions_recorded and not self.deletions.is_complete:  # the table was recreated, so its ids are new
             return 0, False
         rows = 0
-        all_deleted = True
+        all_deleted = _LOST_ROWS not in ranges
         for first, last in ranges:
             # Earlier versions did not record deletions. SQLite reuses the lowest free ids first, so if the last row
             # still exists, no id of the range was given to another row.

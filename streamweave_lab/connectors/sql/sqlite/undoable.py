@@ -231,7 +231,7 @@ class SQLiteUndoable(Undoable):
         self._insert = None
         insert = self._destination.prepare(db, self._destination.types or {})
         if self._records_rows:
-            opened.journal.deletions.start()
+            opened.journal.watch_deletions()
         if exists(db, _STORE_TABLE):  # the store must be able to write between two checkpoints
             opened.every_batch = True
         self._insert = insert if self._destination.types else None  # deletions may come before the first row
