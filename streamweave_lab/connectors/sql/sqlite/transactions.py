@@ -35,6 +35,7 @@ class Transactions:
 
     def __init__(self, path: Path, table: str, *, every_batch: bool, sink: str) -> None:
         self._path = path
+        self._wal = Path(f"{path.resolve()}-wal")  # SQLite follows a link, and puts the log next to the real file
         self._table = table
         self._sink = sink
         self.db = connect(path, seconds=0.0, waits_for_disk=not every_batch)
@@ -82,7 +83,7 @@ class Transactions:
         # So if another sink of this thread holds the lock, make it commit, and let both commit each batch from now on.
         thread_and_file = get_ident(), self._device, self.inode
         holder = _last_to_begin.get(thread_and_file)
-        if holder is not None and holder is not self and holder._holds_lock:
+        if holder is not None and holder._holds_lock:
             holder.every_batch = self.every_batch = True
             holder.make_durable()
             holder.end_batch()
@@ -181,9 +182,8 @@ class Transactions:
         The database file is left to SQLite. Opening and closing it here would release SQLite's locks on it, because
         they belong to the process.
         """
-        wal = self._path.with_name(self._path.name + "-wal")
-        if wal.exists():
-            with explain_errors(wal, "written"), wal.open("r+b") as file:
+        if self._wal.exists():
+            with explain_errors(self._wal, "written"), self._wal.open("r+b") as file:
                 os.fsync(file.fileno())
 
 
