@@ -85,7 +85,7 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
             # The text of the INSERT statement before and after its list of rows.
             before_rows, after_rows = insert_statement(db, self.sink.table, types, self.sink.key)
         allowed_rows = db.getlimit(sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER) // len(types)
-        max_rows = max(1, min(_ROWS_IN_A_STATEMENT, allowed_rows))
+        max_rows = min(_ROWS_IN_A_STATEMENT, allowed_rows)
         placeholders = f"({','.join('?' * len(types))})"
 
         @cache
