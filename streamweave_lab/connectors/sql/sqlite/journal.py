@@ -21,10 +21,8 @@ import sqlite3
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from math import inf
 from operator import itemgetter
 from typing import Literal
-from uuid import uuid4
 
 from streamweave_lab.connectors.sql.sqlite.deletions import WATCHED, Deletions, IdRange
 from streamweave_lab.connectors.sql.sqlite.statements import exists
@@ -71,15 +69,13 @@ class Journal:
         self._name = table
         self._quoted_name = quote(table)
         self.deletions = Deletions(db, table)
-        self.writer = uuid4().hex
+        self.writer = ""
         self.sequence = 0
         """The number of the last snapshot with new rows; 0 before the first."""
         self.has_new_rows = False
         """Whether rows were written since that snapshot."""
         self._last_before: int | None = None
         """The table's last row id before the open transaction; None if that has written no rows."""
-        self._last_written: float = inf
-        """The id of the last row written; inf at first, so that `_record_range` assumes that ids were reused."""
         self._cleanup_due = False
         self.keeps_all: Callable[[], bool] = lambda: False
         """Returns whether to forget no snapshot, because a savepoint may need it."""
@@ -158,9 +154,7 @@ class Journal:
             self._db.execute(
                 f"DELETE FROM {JOURNAL} WHERE writer = ? AND sequence <= ?", (self.writer, sequence - _SNAPSHOTS_KEPT)
             )
-        if last_before < self._last_written:  # SQLite has reused ids, which the trigger may no longer watch
-            self.deletions.include_from(last_before + 1)
-        self._last_written = last
+        self.deletions.include_from(last_before + 1)  # SQLite may have reused ids that the trigger no longer watches
         self.has_new_rows = True
 
     def snapshot(self) -> None:
