@@ -136,6 +136,17 @@ def test_a_row_without_any_time_is_replaced_with_one_warning(table, is_behind_so
     assert (rows(table), [event for event, _, _ in drive.events]) == ([(1, 1), (2, 1)], ["data.arrival_order"])
 
 
+def test_a_row_without_any_time_may_be_replaced_by_one_from_before_forgotten_deletions(table):
+    run(table, [put(1, 9), delete(2, 8), delete(3, 9)], keep_deletes=1, **CDC)
+    table.execute("INSERT INTO t (k) VALUES (4)")
+    assert (run(table, [put(4, 1, 5)], **CDC).failures, rows(table)) == ([], [(1, 0), (4, 5)])
+
+
+def test_a_table_may_have_only_the_column_of_the_time(table):
+    run(table, [put(1, 5)], columns=["at"], key="at")
+    assert run(table, [put(1, 5)], columns=["at"], key="at", **CDC).events == []
+
+
 def test_a_column_that_has_rounded_the_time_does_not_count_for_the_sinks_own_row(table):
     drive = BehindSource(table, **CDC).send(put(1, 1))
     drive.batch([put(2, 10, 1)], [10.4]).batch([put(2, 10, 2)], [10.2]).finish()
@@ -202,6 +213,12 @@ def test_deletions_hold_for_later_runs_until_the_table_begins_anew(table, row, c
     assert [k for k, _ in rows(table) if k] == [1, 2] * is_forgotten
 
 
+def test_a_table_that_never_had_marks_can_be_replaced(table):
+    for k in (1, 2):
+        run(table, [put(k, 1)], mode="replace")
+    assert rows(table) == [(2, 0)]
+
+
 # --- The warning about the order of arrival ---
 
 
@@ -225,7 +242,7 @@ def test_a_table_without_a_key_and_a_batch_without_rows_or_times_do_not_warn(tab
 def test_a_backfill_warns_if_the_table_has_a_later_row(table, options, stored, new, warnings):
     table.execute("CREATE TABLE t (k PRIMARY KEY, at, op, n)")
     table.execute(f"INSERT INTO t (k, at) VALUES (1, 1), (2, {stored or 'NULL'})")
-    drive = BehindSource(table, **options).batch([put(1, 1), put(2, new)], [1, 10]).finish()
+    drive = BehindSource(table, **options).batch([put(1, 1), put(3, None), put(2, new)], [1, 2, 10]).finish()
     assert len(warnings_of(drive)) == warnings
 
 

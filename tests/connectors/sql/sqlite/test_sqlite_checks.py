@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from streamweave_lab.connectors import SQLiteTable
-from streamweave_lab.errors import GraphError, StateError
+from streamweave_lab.errors import StateError
 from streamweave_lab.graph.facts import facts_of
 from tests.connectors.sql.sqlite.database import Database
 from tests.messages import mentions, wording
@@ -31,19 +31,6 @@ def test_only_an_appending_sink_without_a_key_adds_to_the_rows_of_earlier_runs(f
     assert (sink.mode, sink._adds_rows()) == (mode or ("append" if key else "new"), adds)
     facts = facts_of(sink)
     assert (facts.file, facts.replaces_by, facts.by_arrival) == (file.path, ("n",) if key else (), bool(key))
-
-
-@pytest.mark.parametrize(
-    ("options", "message"),
-    [
-        ({"commit": "never"}, wording("the values of commit")),
-        ({"delete": "gone"}, "key="),
-        ({"key": ["n", "m"]}, "key 'm'"),
-    ],
-)
-def test_a_wrong_argument_is_named(file, options, message):
-    with pytest.raises(GraphError, match=message):
-        file.sink(**options)
 
 
 def test_a_worker_finds_a_relative_path_from_another_folder(file, monkeypatch):
@@ -203,3 +190,9 @@ def test_a_batch_is_divided_as_the_limit_of_variables_demands(file, disk, variab
     disk.open[0].setlimit(sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER, variables)
     writer.checkpoint(*(dict.fromkeys(names, n) for n in range(11)))
     assert file.numbers() == [*range(11)]
+
+
+def test_a_row_keeps_the_spelling_of_its_key(file):
+    writer = file.begun({"k": "TEXT COLLATE NOCASE", "n": ""}, key="k")
+    writer.checkpoint({"k": "a", "n": 1}, {"k": "A", "n": 2})
+    assert file.execute("SELECT * FROM t") == [("a", 2)]

@@ -82,6 +82,14 @@ def test_a_row_that_gets_the_id_of_a_deleted_one_belongs_to_its_own_checkpoint(f
     assert (file.resumed(mark).later_rows, file.numbers()) == (1, [1])
 
 
+def test_later_rows_are_removed_although_the_trigger_has_missed_that_one_was_replaced(file):
+    writer = file.begun({"n": "UNIQUE"})
+    mark = writer.checkpoint()
+    writer.append(1, 2).close()
+    file.execute("REPLACE INTO t VALUES (2)")
+    assert (file.resumed(mark).warnings, file.numbers()) == ([], [2])
+
+
 def test_what_happens_to_one_table_does_not_change_the_journal_of_another(file):
     writer = file.begun(table="it's")
     mark = writer.checkpoint()
@@ -130,6 +138,7 @@ def test_replacing_an_empty_table_is_no_loss(file):
 def test_a_run_without_a_store_continues_from_a_mark_without_a_journal(file):
     writer = file.begun(None, store=False)
     mark = writer.checkpoint({"n": 1, "m": 2})
+    assert mark["columns"] == ["n", "m"]
     writer.close()
     resumed = file.resumed(mark, None, store=False, mode="new")
     resumed.append({"m": 4}).close()

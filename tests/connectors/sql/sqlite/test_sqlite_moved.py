@@ -71,14 +71,27 @@ def test_rows_wait_and_marks_do_not_while_a_reader_holds_the_moved_file(file):
 
 @pytest.mark.parametrize("is_ready", [False, True])
 def test_a_mark_is_that_of_the_moved_file_while_the_new_one_is_locked(file, is_ready):
-    writer = file.begun(commit="batch")
-    mark = writer.checkpoint(1)
+    mark = ended_after_a_mark(file)
+    writer = file.resumed(mark, commit="batch")
     file.move()
     with file.held(f"PRAGMA journal_mode = {'WAL' if is_ready else 'DELETE'}", "BEGIN EXCLUSIVE"):
         assert writer.checkpoint() == writer.checkpoint() == mark
     writer.append(2).close()
     assert writer.warnings == [moved_now(file)]
-    assert file.resumed(mark).later_rows == 1
+    resumed = file.resumed(mark)
+    assert (resumed.later_rows, resumed.warnings) == (1, [])
+
+
+def test_a_move_that_waits_for_a_lock_survives_other_sinks_and_a_second_move(file):
+    writer = file.begun(commit="batch")
+    mark = writer.checkpoint(1)
+    archive = file.move()
+    with file.held("PRAGMA journal_mode = WAL", "BEGIN EXCLUSIVE"):
+        writer.checkpoint()
+        archive.begun(table="u").checkpoint(2)
+    file.move("second.db")
+    writer.checkpoint()
+    assert writer.checkpoint() == mark | {"file": file.path.stat().st_ino}
 
 
 def test_a_mark_fails_if_the_new_file_is_no_database(file):

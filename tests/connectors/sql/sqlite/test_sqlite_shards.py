@@ -156,9 +156,9 @@ def test_a_rollback_writes_the_rows_of_the_savepoint_that_a_crash_has_left(file,
     assert file.numbers() == [9, 1, 3][: 3 - written]
 
 
-def test_a_rollback_writes_a_single_row_of_a_shard_that_has_never_written(file):
-    take_back(file.writer(), pending(0, [1], SAVED))
-    assert file.numbers() == [1]
+def test_a_rollback_tries_a_single_row_of_a_shard_that_has_never_written(file):
+    file.execute(POSITIVE)
+    assert [item for item, _ in take_back(file.writer(), pending(0, [-1], SAVED)).refused] == [{"n": -1}]
 
 
 @pytest.mark.parametrize("written", [0, 1])
@@ -240,6 +240,12 @@ def test_a_shard_cleans_its_journal_whenever_it_passes_a_multiple_of_rows(file, 
     assert file.count(DELETED) == 3
 
 
+def test_a_cleanup_of_a_short_journal_forgets_nothing(file, limits):
+    limits(rows_between_cleanups=2)
+    file.writer().write(0, [1, 2, 3], SAVED)
+    assert take_back(file.writer(), pending(0, [], SAVED)) == (3, [], [])
+
+
 def test_a_shard_watches_forgotten_ids_again_when_it_reuses_them(file, limits):
     limits(snapshots_kept=1, rows_between_cleanups=4)
     shard = file.writer()
@@ -260,3 +266,33 @@ def test_shards_have_their_own_limit_of_writers(file, limits):
         file.writer().write(0, [2], name)
     assert take_back(file.writer(), pending(0, [], SAVED)).rows == 2
     assert file.resumed(mark).later_rows == 1
+
+
+# --- What the base class does for a database with more abilities or needs, as PostgreSQL has ---
+
+
+def test_lost_rows_that_a_destination_can_write_again_are_not_reported(file):
+    shard, asked = file.writer(), []
+    shard.destination._write_again = lambda db, pending, count: asked.append(count) or pending.first
+    assert [shard.write(first, [first]).warnings for first in (0, 1, 5)] == [[], [], []]
+    assert asked == [2]
+
+
+@pytest.mark.parametrize(
+    ("rows", "is_made"),
+    [([], False), ([None, [[1], None, None]], False), ([[[1], None, None], [[2], None, (2,)]], True)],
+)
+def test_a_table_whose_types_come_from_rows_is_created_with_the_first_of_them(file, rows, is_made):
+    shard = file.writer(key="n", delete="gone")
+    shard.destination.can_prepare = lambda types: False
+    shard.write(0, [], rows=rows)
+    assert ("t" in file.names()) == is_made
+
+
+def test_a_plain_table_whose_types_come_from_rows_waits_for_them(file):
+    shard = file.writer()
+    shard.destination.can_prepare = lambda types: False
+    shard.write(0, [])
+    assert "t" not in file.names()
+    shard.write(0, [1])
+    assert file.numbers() == [1]
