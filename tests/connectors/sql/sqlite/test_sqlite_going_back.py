@@ -141,6 +141,7 @@ def test_a_run_without_a_store_continues_from_a_mark_without_a_journal(file):
     assert mark["columns"] == ["n", "m"]
     writer.close()
     resumed = file.resumed(mark, None, store=False, mode="new")
+    assert resumed.checkpoint()["columns"] == ["n", "m"]
     resumed.append({"m": 4}).close()
     assert (resumed.later_rows, resumed.warnings) == (0, [])
     assert (file.names(), file.execute("SELECT * FROM t")) == (["t"], [(1, 2), (None, 4)])
@@ -178,10 +179,12 @@ def test_kept_rows_are_counted_and_belong_to_the_time_before_the_next_mark(file)
 
 
 def test_a_resumed_run_can_be_resumed_from_its_own_marks(file):
-    resumed = file.resumed(file.begun().checkpoint(1))
-    mark = resumed.checkpoint(2)
+    first = file.begun().checkpoint(1)
+    resumed = file.resumed(first)
+    second = resumed.checkpoint(2)
     resumed.append(3).close()
-    assert (file.resumed(mark).later_rows, file.numbers()) == (1, [1, 2])
+    assert (file.resumed(second).later_rows, file.numbers()) == (1, [1, 2])
+    assert (file.resumed(first).later_rows, file.numbers()) == (1, [1])
 
 
 def test_a_dropped_table_has_no_rows_to_remove(file):
@@ -240,19 +243,19 @@ def of_an_early_release(file):
         f"CREATE TABLE {JOURNAL} (writer, sequence, first, last, PRIMARY KEY (writer, sequence, first))",
         f"INSERT INTO {JOURNAL} VALUES ('w', 1, 1, 1), ('w', 2, 2, 2), ('w', 3, 3, 5)",
     )
-    return [{"writer": "w", "sequence": sequence, "columns": ["n"]} for sequence in (1, 2)]
+    return [{"writer": "w", "sequence": sequence, "columns": ["n"]} for sequence in (2, 1, 0)]
 
 
 @pytest.mark.parametrize(("gone", "left", "warnings"), [("3", [], 0), ("5", [3, 4], 1), ("3, 4, 5", [], 0)])
 def test_rows_of_an_early_release_are_removed_if_the_last_one_is_still_there(file, gone, left, warnings):
-    _, mark = of_an_early_release(file)
+    mark, *_ = of_an_early_release(file)
     file.execute(f"DELETE FROM t WHERE n IN ({gone})")
     assert (len(file.resumed(mark).warnings), file.numbers()) == (warnings, [1, 2, *left])
 
 
-def test_a_run_of_an_early_release_can_go_back_twice(file):
-    first, second = of_an_early_release(file)
-    assert [file.resumed(mark).later_rows for mark in (second, first)] == [3, 1]
+def test_a_run_of_an_early_release_can_go_back_again_and_again(file):
+    resumed = [file.resumed(mark) for mark in of_an_early_release(file)]
+    assert [(each.later_rows, each.warnings) for each in resumed] == [(3, []), (1, []), (1, [])]
 
 
 def test_a_mark_of_an_early_release_notices_another_database(file):

@@ -211,11 +211,11 @@ def test_a_rollback_keeps_rows_of_others_that_reuse_ids(file, goes_on, is_recrea
     shard = file.writer()
     shard.write(0, [1, 2], SAVED)
     file.execute(*(["DROP TABLE t", "CREATE TABLE t (n)"] if is_recreated else ["DELETE FROM t"]))
-    file.insert(-1)
+    file.insert(-1, -2)
     if goes_on:
         shard.write(2, [3], SAVED)
     assert take_back(shard, pending(0, [], SAVED)) == (goes_on, unknown(file) * is_recreated, [])
-    assert file.numbers() == [-1]
+    assert file.numbers() == [-1, -2]
 
 
 @pytest.mark.parametrize(("savepoints", "saved", "taken"), [(False, 4, (4, 0)), (False, 2, (6, 1)), (True, 0, (8, 0))])
