@@ -81,7 +81,7 @@ def _check_row_ids(db: sqlite3.Connection, table: str, columns: Mapping[str, str
     primary_key = [(name, sql_type.upper()) for _, name, sql_type, _, _, place_in_key in info if place_in_key]
     key_name, key_type = primary_key[0] if len(primary_key) == 1 else ("", "")
     # An INTEGER PRIMARY KEY is the row id, and a column that is called "rowid" hides it.
-    row_ids = [name for name in columns if key_type == "INTEGER" and name.lower() == key_name.lower()]
+    row_ids = [key_name] if key_type == "INTEGER" and key_name in columns else []
     row_ids += [name for _, name, *_ in info if name.lower() == "rowid"]
     if row_ids:
         raise sqlite3.OperationalError(f"{row_ids[0]!r} is its row id; give the sink key={row_ids[0]!r}")

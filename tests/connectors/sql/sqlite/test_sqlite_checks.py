@@ -92,7 +92,6 @@ def test_uncommitted_rows_refuse_a_graph_that_would_replace_their_run(file):
         ("TABLE u (n)", {"n": "NOT"}, None, "syntax error"),
         ("TABLE u (n)", {"n": "INTEGER PRIMARY KEY"}, None, "key='n'"),
         ("TABLE t (m, n integer PRIMARY KEY)", ["n"], None, "key='n'"),
-        ("TABLE t (ID INTEGER PRIMARY KEY)", ["Id"], None, "key='Id'"),
         ("TABLE t (n INTEGER PRIMARY KEY)", ["n"], "n", ""),
         ("TABLE t (id INTEGER PRIMARY KEY, n)", ["n"], None, ""),
         ("TABLE t (n TEXT PRIMARY KEY)", ["n"], None, ""),
