@@ -35,7 +35,7 @@ def lacking(db: Database, oid: int, rights: str, *, columns_suffice: bool = Fals
     """
     test = "has_any_column_privilege" if columns_suffice else "has_table_privilege"
     query = f"SELECT name FROM unnest(?::text[]) AS name WHERE NOT {test}(?::bigint::oid, name)"  # noqa: S608 - constants
-    return [name for (name,) in db.execute(query, (rights.split(", "), oid)).fetchall()] if rights else []
+    return [name for (name,) in db.execute(query, (rights.split(", "), oid)).fetchall()]
 
 
 def may_in_schema(db: Database, target: Target, right: str) -> bool:
