@@ -59,7 +59,7 @@ TEXTS = {
     ],
     "other objects": [
         (b"\0\xff", "bytea", r"\\x00ff"),
-        (Point(1), "jsonb", '{"x":1}'),
+        ([Point(1)], "array text", r'{"{\\"x\\":1}"}'),
         ({"x": math.inf}, "text", '{"x":Infinity}'),
         (Odd.pair, "array int4", '{"1","2"}'),
         (UUID(int=1), "uuid", "00000000-0000-0000-0000-000000000001"),
@@ -77,7 +77,7 @@ TEXTS = {
         (3.5, "int4", "3.5"),
         (math.inf, "int4", "inf"),
         (Decimal("3.5"), "int4", "3.5"),
-        (timedelta(days=2), "int4", "P2D"),
+        (EAST, "int4", "2013-01-01T01:30:00+05:00"),
         (3.0, "date", "3.0"),
         (3.0, "text", "3.0"),
         (math.nan, "float8", "nan"),
@@ -93,7 +93,7 @@ def test_the_text_of_a_value_depends_on_the_type_of_its_column(cases):
 def test_a_value_of_numpy_is_written_as_that_of_python():
     import numpy as np
 
-    assert stored(np.datetime64("2013-01-01T01:30", "us"), "timestamp") == "2013-01-01T01:30:00"
+    assert stored(np.timedelta64(400, "D"), "interval") == "400 days +0.000000 seconds"
     assert stored(np.array([[1], [2]]), "array int4") == '{{"1"},{"2"}}'
 
 
@@ -116,6 +116,11 @@ def test_any_two_cells_are_copied_as_each_is_alone(shape):
         rows = {"one row": [(a, b)], "one column": [(a,), (b,)], "among numbers": [(1, a, 1), (b, 1, 0.5)]}[shape]
         expected = "".join("\t".join(COPIED[cell] for cell in row) + "\n" for row in rows)
         assert cells.copy_text(rows, [""] * len(rows[0]), ZONE).decode() == expected, rows
+
+
+def test_a_float_has_the_same_text_beside_nan_as_alone():
+    alone, with_nan = (cells.copy_text([(1e-7,), (other,)], [""], ZONE).split()[0] for other in (0.5, math.nan))
+    assert alone == with_nan  # or a column of text would have two spellings of one key
 
 
 def test_a_row_that_copy_cannot_carry_is_refused():
@@ -149,7 +154,7 @@ def loss(type_name, *values, is_key=False):
 def test_a_date_column_loses_any_time_but_midnight_in_the_zone_of_the_session():
     midnight = datetime(2013, 1, 1, 5, tzinfo=UTC)
     harmless = [midnight, datetime(2013, 1, 1), date(2013, 1, 1), None, 5, [1], timedelta(1), "2013-13-01T01:00:00"]
-    assert loss("date", *harmless) is None
+    assert loss("date", *harmless, "2013-01-01+05:00") is None  # Python would read this date's zone as a time
     for value in (NAIVE, midnight.replace(hour=0)):
         assert loss("date", midnight, value) == wording("a date column drops the time of day")
         assert loss("timestamptz", value) is None

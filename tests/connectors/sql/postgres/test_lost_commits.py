@@ -205,6 +205,13 @@ def test_the_rows_and_refusals_of_an_unanswered_commit_count_only_if_it_was_made
     assert (run.said, schema.numbers()) == ([], rows)
 
 
+def test_the_journal_keeps_a_repeated_write_from_doubling_rows_whatever_has_interrupted_it(schema):
+    run = schema.loop().begin()
+    run.append(0, 1)
+    run.written = 0
+    assert (run.append(0, 1, 2), schema.numbers()) == (Written({}, []), [0, 1, 2])
+
+
 def test_a_second_unanswered_commit_does_not_repeat_the_rows_of_the_first(schema):
     run = schema.loop({"n": "int"}, has_store=False).begin()
     append_without_an_answer(run, 0, 1, ending="COMMIT")

@@ -47,16 +47,16 @@ def test_a_journal_that_begins_within_a_write_knows_only_the_rest(schema, end, k
     assert (shard.take_back(end), schema.numbers()) == ((1, kept, []), [0, 1])
 
 
-@pytest.mark.parametrize(("has_savepoints", "removed", "kept"), [(False, 3, [not_all_known()]), (True, 5, [])])
+@pytest.mark.parametrize(("has_savepoints", "removed", "kept"), [(False, 5, [not_all_known()]), (True, 6, [])])
 def test_old_writes_are_forgotten_now_and_then_unless_there_are_savepoints(
     schema, monkeypatch, has_savepoints, removed, kept
 ):
     monkeypatch.setattr(journal, "SNAPSHOTS_KEPT", 1)
-    monkeypatch.setattr(destination, "_WRITES_BETWEEN_CLEANUPS", 5)
+    monkeypatch.setattr(destination, "_WRITES_BETWEEN_CLEANUPS", 4)
     shard = schema.shard(has_savepoints=has_savepoints)
-    for n in range(5):
+    for n in range(6):
         shard.write(n, n)
-    assert (shard.take_back(0), schema.numbers()) == ((removed, kept, []), [*range(5 - removed)])
+    assert (shard.take_back(0), schema.numbers()) == ((removed, kept, []), [*range(6 - removed)])
 
 
 def test_a_cleanup_forgets_nothing_of_a_short_journal(schema, monkeypatch):

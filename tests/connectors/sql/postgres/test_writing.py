@@ -144,7 +144,7 @@ def test_each_copy_of_a_sink_has_its_own_connection_and_closes_it(schema):
 
 # --- Rows ---
 
-NOTE_STATEMENTS = """CREATE TABLE t (n int UNIQUE, how text DEFAULT split_part(current_query(), ' ', 1))"""
+NOTE_STATEMENTS = "CREATE TABLE t (n int, v int[], id serial, how text DEFAULT split_part(current_query(), ' ', 1))"
 RULE = "CREATE RULE r AS ON INSERT TO t DO ALSO NOTIFY nobody"
 
 
@@ -154,8 +154,8 @@ def test_a_run_on_one_loop_sends_rows_in_chunks_and_finds_them_all_again(schema,
     schema.execute(f"{NOTE_STATEMENTS}; {more}")
     run = schema.loop().begin()
     mark = run.checkpoint()
-    assert run.append(*range(5)).refused == {}
-    assert schema.execute("TABLE t ORDER BY n") == [(n, statement) for n in range(5)]
+    assert run.append(*({"n": n, "v": [n]} for n in range(5))).refused == {}
+    assert schema.execute("TABLE t ORDER BY n") == [(n, [n], n + 1, statement) for n in range(5)]  # no id is skipped
     resumed = schema.loop()
     assert (resumed.resume(mark), resumed.said) == (5, [])
 
@@ -163,7 +163,7 @@ def test_a_run_on_one_loop_sends_rows_in_chunks_and_finds_them_all_again(schema,
 def test_a_shard_does_not_use_copy_which_no_timeout_would_end(schema):
     schema.execute(NOTE_STATEMENTS)
     schema.shard().write(0, 1, 2.0)
-    assert schema.execute("TABLE t ORDER BY n") == [(1, "INSERT"), (2, "INSERT")]
+    assert schema.execute("SELECT n, how FROM t ORDER BY n") == [(1, "INSERT"), (2, "INSERT")]
 
 
 def test_the_last_row_of_a_key_wins_and_all_are_sent_in_one_statement(schema):
