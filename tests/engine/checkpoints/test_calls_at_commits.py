@@ -61,6 +61,11 @@ async def test_on_a_shard_after_commit_takes_the_place_of_committed_in_any_class
     assert sorted(diary.take("told", "commit")) == (on_shard if is_shard else ["feed told"])
 
 
+def test_only_some_nodes_need_commits():
+    nodes = (Feed(), Table("out"), sw.Count("n"))
+    assert [commit_calls.needs_commits(node, has_store=True) for node in nodes] == [True, False, False]
+
+
 @pytest.mark.parametrize("has_store", [False, True])
 @in_virtual_time
 async def test_a_node_learns_whether_the_run_has_a_store_and_when_it_has_ended(has_store):

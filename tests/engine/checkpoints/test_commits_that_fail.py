@@ -74,6 +74,20 @@ async def test_the_report_the_status_and_the_events_agree_about_a_checkpoint():
     assert run.checkpoints.last_bytes == report.bytes
 
 
+@pytest.mark.parametrize(
+    ("node", "mark", "largest"),
+    [("ticks", None, "ticks"), ("ticks", "gives_marks", "plain"), ("plain", "hears_marks", "ticks")],
+)
+@in_virtual_time
+async def test_a_node_between_shards_is_not_named_as_the_largest(node, mark, largest):
+    run = start_with(Log(), graph_of(ticks(), Plain("plain")))
+    run[node].snapshot = lambda: "large" * 1000
+    if mark:
+        setattr(run.graph.nodes[node], mark, True)
+    await run.checkpoint()
+    assert run.checkpoints.history[0].largest_node == largest
+
+
 @pytest.mark.parametrize("step", ["feed durable", "plain durable", "feed told"])
 @in_virtual_time
 async def test_a_node_that_fails_in_a_commit_fails_the_run_and_only_a_saved_checkpoint_counts(step):
@@ -329,6 +343,7 @@ async def test_the_lease_is_free_as_soon_as_a_run_has_ended():
 async def test_the_state_of_a_failed_run_is_saved_without_telling_its_nodes(step):
     sink = Plain("plain")
     sink.fails_at = 2
+    await asyncio.sleep(100)
     run = start(Feed(), sink, store=Memory())
     diary.take()
     diary.at(step, broken() if step else None)

@@ -62,6 +62,12 @@ async def test_a_new_sink_begins_before_the_first_checkpoint_and_an_old_one_goes
 
 
 @in_virtual_time
+async def test_a_run_that_resumes_from_the_newest_checkpoint_repeats_its_commit_before_rows_are_removed():
+    start(Feed(), Table("out"), store=await after_a_run(Feed(), Table("out")), resume=True)
+    assert diary.take() == ["lease", "out checks", "feed told", "out goes back"]
+
+
+@in_virtual_time
 async def test_a_run_without_a_store_has_no_first_checkpoint_to_tell_of():
     assert has_begun(start(Feed(), Table("out")))
     assert diary.take() == ["out checks", "out begins"]
@@ -76,6 +82,7 @@ async def test_a_run_that_does_not_resume_warns_of_the_earlier_one_and_shows_its
             diary.note("feed looks")
 
     store = await after_a_run(Feed())
+    assert events(diary.runs[0], "run.began_anew") == []
     [warning] = events(start(Curious(), store=store), "run.began_anew")
     assert (warning.level, diary.take("looks", "save")) == ("warning", ["feed looks", "save start"])
     start_with(Log(), graph_of(Curious()))
@@ -134,10 +141,11 @@ async def test_a_check_that_fails_changes_nothing_and_is_raised_by_a_start_with_
     store = await after_a_run(ticks(), Table("out"))
     options = {"none": {}, "a store": {"store": Memory()}, "a checkpoint": {"resume": store.saved[0]}}[state]
     diary.at("out checks", FileExistsError("it has rows"))
-    with pytest.raises(RunFailedError, match=r"out.*it has rows"):  # noqa: PT012 - either line may raise
+    with pytest.raises(RunFailedError, match="it has rows") as raised:  # noqa: PT012 - either line may raise
         run = start(ticks(), Table("out"), **options)
         assert not options
         await run.done()
+    assert (raised.value.node, type(raised.value.error)) == ("out", FileExistsError)
     assert diary.take("out", "save") == ["out checks"]
 
 
@@ -224,6 +232,16 @@ async def test_a_run_that_is_stopped_at_the_gate_waits_no_longer_and_changes_not
     await run.stop()
     await asyncio.sleep(1)
     assert (run.checkpointer.is_idle, diary.take()) == (True, ["out checks"])
+
+
+@in_virtual_time
+async def test_no_further_sink_begins_after_a_stop():
+    run = start_with(Log(), graph_of(ticks(), Table("a"), Table("b")), gate=(gate := asyncio.Event()))
+    for name in "ab":
+        diary.at(f"{name} begins", run.execution.stop)
+    gate.set()
+    await asyncio.sleep(1)
+    assert len(diary.take("begins", "save")) == 1
 
 
 @in_virtual_time
@@ -334,6 +352,6 @@ async def test_no_row_is_removed_if_the_return_to_a_savepoint_cannot_be_saved(st
 
 @in_virtual_time
 async def test_a_run_without_an_event_loop_starts_commits_and_repeats_calls_too():
-    diary.at("feed told", locked())
-    await asyncio.to_thread(graph_of(Feed(0), Table("out")).run_to_end)
-    assert diary.take("checks", "begins", "told") == ["out checks", "out begins", "feed told", "feed told"]
+    diary.at("save end", locked())
+    await asyncio.to_thread(graph_of(ticks(1), Table("out")).run_to_end, store=Memory())
+    assert diary.take("begins", "save") == ["out begins", "save start", "save end", "save end"]

@@ -63,14 +63,14 @@ async def test_requests_during_a_checkpoint_get_one_more_right_after_it():
     assert times(run) == [5, 5]
 
 
-@pytest.mark.parametrize(("every", "asks", "at"), [(3, False, 6), (0.25, False, 5.25), (None, True, 6)])
+@pytest.mark.parametrize(("every", "asks", "at"), [(3, False, 5), (0.25, False, 4.75), (None, True, 5)])
 @in_virtual_time
 async def test_a_paused_run_takes_no_checkpoint_and_makes_up_for_it_within_a_second(every, asks, at):
     run = start(Feed(), store=Memory(), checkpoint_every=every)
     await run.pause()
     if asks:
         run["feed"].ask_for_checkpoint()
-    await asyncio.sleep(5.1)
+    await asyncio.sleep(4.6)
     assert run.checkpoints.committed == 1
     await run.resume()
     await asyncio.sleep(2)
@@ -103,11 +103,12 @@ async def test_without_a_store_only_nodes_that_need_commits_get_them_regularly_a
 ):
     if is_real:
         monkeypatch.setattr(commit_calls, "VirtualClock", type(None))  # so the run takes its clock for the real one
-    start(Feed() if needs_commits else ticks(), Table("out"))
+    run = start(Feed() if needs_commits else ticks(), Table("out"))
     await asyncio.sleep(29)
     assert diary.take("durable") == []
     if needs_commits and is_real:
         await until(lambda: "feed told" in diary.entries, clock=time.monotonic)
+        assert run.status().state == "running"
     else:
         await asyncio.sleep(5)
         assert diary.take("durable") == []
@@ -126,6 +127,24 @@ async def test_no_timer_holds_on_to_a_run_that_has_ended(during_checkpoint):
     await asyncio.sleep(2)
     gc.collect()
     assert scheduler() is None
+
+
+@in_virtual_time
+async def test_a_run_does_not_keep_the_task_of_each_checkpoint():
+    tasks = weakref.WeakSet()
+    diary.at("save interval", lambda: tasks.add(asyncio.current_task()))
+    run = start(ticks(), store=Memory(), checkpoint_every=1)
+    await asyncio.sleep(2.5)
+    gc.collect()
+    assert (times(run), len(tasks)) == ([1, 2], 0)
+
+
+@in_real_time
+async def test_a_node_may_ask_from_any_thread():
+    asyncio.get_running_loop().set_debug(True)  # the loop then refuses calls from other threads
+    run = start(Feed())
+    await asyncio.to_thread(run["feed"].ask_for_checkpoint)
+    await until(lambda: "feed told" in diary.entries, every=0.001, seconds=20)  # a regular one comes later
 
 
 @pytest.mark.parametrize(("is_shard", "waits"), [(False, [1, 20, 1]), (True, [float("inf")] * 3)])
@@ -150,8 +169,9 @@ async def test_nodes_learn_of_a_savepoint_at_once_and_the_run_goes_on_reading():
     run = start(Feed(), slow(2.5), store=Memory())
     await asyncio.sleep(0.5)
     assert not run["feed"]._has_savepoints()
+    diary.at("save demand", lambda: diary.note(f"{run['feed'].position} items were read"))
     assert (await run.savepoint("s")).name == "s"
-    assert (run["feed"]._has_savepoints(), run["feed"].position) == (True, 3)
+    assert (run["feed"]._has_savepoints(), diary.take("read")) == (True, ["3 items were read"])
     assert [event.message for event in events(run, "savepoint")] == [wording("savepoint s is saved")]
 
 

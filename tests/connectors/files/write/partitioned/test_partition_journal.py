@@ -49,6 +49,13 @@ def test_files_are_numbered_in_the_order_of_their_first_rows_and_finished_when_f
     assert hidden(path.parent, "spool") == {}
 
 
+def test_a_file_that_is_full_with_the_last_row_of_a_batch_gets_no_further_row(tmp_path):
+    Drive(CSVFile("out", tmp_path / "{k}.csv", partition_by="k", max_rows=1)).batch(keyed("a")).batch(
+        keyed("a", 1)
+    ).finish()
+    assert [file.read_text().split() for file in sorted(tmp_path.glob("*.csv"))] == [["n,k", "0,a"], ["n,k", "1,a"]]
+
+
 def test_the_end_of_the_input_finishes_the_files_before_the_last_checkpoint(path):
     drive = Drive(by_k(path)).batch(keyed("a"))
     drive.node.finished()

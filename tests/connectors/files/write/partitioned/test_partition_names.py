@@ -185,6 +185,11 @@ def test_a_note_proves_only_the_unchanged_file_that_it_names(tmp_path):
     assert not PartNote(sink, hidden(tmp_path, "note")[1]).has(tmp_path / "copy.jsonl")
 
 
+def test_a_note_does_not_grow_with_the_rows_of_its_spool(tmp_path):
+    kill(Drive(by_k(tmp_path / "sales")).batch(keyed("a")).batch(keyed("a")))
+    assert hidden(tmp_path, "note")[1].read_text() == '\n["a"]'
+
+
 def test_a_line_of_a_note_that_a_crash_has_cut_short_is_skipped(tmp_path):
     place = tmp_path / "a.note"
     place.write_text('\n["a"]\n["a", "a.js')

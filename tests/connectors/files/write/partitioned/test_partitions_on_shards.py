@@ -65,6 +65,19 @@ def test_a_commit_that_is_repeated_does_not_bring_back_a_file_that_was_taken_awa
     assert (written(path.parent), [*hidden(path.parent, "spool")]) == ({}, [2])
 
 
+def test_an_old_commit_that_is_repeated_leaves_no_spool_for_a_finished_file(path):
+    worker = OnWorker(by_k(path))
+    first = worker.commit(keyed("a"))
+    end(worker)
+    OnWorker(by_k(path), first).node.committed(first)
+    assert (written(path.parent), hidden(path.parent, "spool")) == ({"a.jsonl": [0]}, {})
+
+
+def test_one_commit_may_fill_several_files_of_a_key(tmp_path):
+    end(OnWorker(by_k(tmp_path / "sales", max_bytes=1)).batch(keyed("aaa")))
+    assert written(tmp_path) == {f"sales/k=a/part-00000{n + 1}.jsonl": [n] for n in range(3)}
+
+
 def test_the_next_worker_finishes_the_files_of_a_commit_that_was_broken_off(path, monkeypatch):
     worker, replace = OnWorker(by_k(path)).batch(keyed("ab")).finish(), Path.replace
     state = worker.saved()
@@ -172,6 +185,16 @@ def test_a_rollback_writes_the_rows_of_its_state_if_a_crash_has_prevented_that(p
     worker.commit(keyed("a"))
     assert roll_back(by_k(path), worker.saved(keyed("ab", 1))) == 0
     assert written(path.parent) == {"a.jsonl": [0, 1], "b.jsonl": [2]}
+
+
+def test_a_rollback_to_a_shard_that_has_never_written_has_nothing_to_do(path):
+    assert (roll_back(by_k(path), OnWorker(by_k(path)).saved()), written(path.parent)) == (0, {})
+
+
+def test_a_rollback_finishes_a_table_with_the_columns_of_its_state(tmp_path):
+    sink = CSVFile("out", tmp_path / "sales", partition_by="k")
+    roll_back(sink, OnWorker(sink).commit(keyed("a")))
+    assert (tmp_path / "sales/k=a/part-000001.csv").read_text().split()[0].startswith("n")
 
 
 def test_a_rollback_removes_all_files_of_a_later_writer(path):
