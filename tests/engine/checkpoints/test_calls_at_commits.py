@@ -56,7 +56,8 @@ async def test_on_a_shard_after_commit_takes_the_place_of_committed_in_any_class
             diary.note("plain after commit")
 
     diary.at("plain after commit", ConnectionError())
-    start_with(Log(), graph_of(Old(), Plain("plain")), is_shard=is_shard)
+    run = start_with(Log(), graph_of(Old(), Plain("plain")), is_shard=is_shard)
+    assert "_link" not in vars(run["plain"])
     on_shard = ["feed after commit", "plain after commit", "plain after commit"]
     assert sorted(diary.take("told", "commit")) == (on_shard if is_shard else ["feed told"])
 

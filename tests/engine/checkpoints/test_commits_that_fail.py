@@ -110,11 +110,30 @@ async def test_a_node_that_fails_in_a_commit_without_a_store_fails_the_run_too()
 
 
 @in_virtual_time
+async def test_a_run_without_a_store_commits_its_end_whatever_state_it_has(monkeypatch):
+    monkeypatch.setattr(changed_keys, "SMALL_STATE", 1)
+    graph = sw.Graph("g", Feed(3) >> sw.Reduce("sums", max, initial=0, key=int) >> sw.Count("n"))
+    await graph.start().done()
+    assert diary.take() == ["feed durable", "feed told"]
+
+
+@in_virtual_time
 async def test_an_unexpected_error_of_a_regular_checkpoint_fails_the_run():
     diary.at("save interval", ZeroDivisionError("a fault"))
     run = start_with(Log(every=1), graph_of(ticks()))
     await asyncio.sleep(2)
     assert "a fault" in str(run.failure)
+
+
+@in_virtual_time
+async def test_a_checkpoint_that_a_stop_overtakes_is_not_committed():
+    async def work(_):
+        await asyncio.sleep(5)
+
+    run = start(ticks(), sw.ForEach("slow", work), store=Memory())
+    await asyncio.sleep(0.5)
+    asyncio.get_running_loop().call_later(1, run.execution.stop)
+    assert ((await run.checkpoint()).committed, diary.take("save")) == (False, ["save start"])
 
 
 # --- A store that fails ---
@@ -204,7 +223,7 @@ async def test_a_run_saves_its_state_again_in_a_store_that_went_back(resumes, ve
     assert (await getattr(run, verb)()).committed
     [warning] = events(run, "store.went_back")
     assert (warning.message, warning.level) == (wording("a store went back, so all is saved again"), "warning")
-    assert (len(store.saved), run.status().checkpoint.failed) == (1, 0)
+    assert (len(store.saved), run.status().checkpoint.failed, run.failure) == (1, 0, None)
 
 
 @in_virtual_time

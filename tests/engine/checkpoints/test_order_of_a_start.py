@@ -141,11 +141,11 @@ async def test_a_check_that_fails_changes_nothing_and_is_raised_by_a_start_with_
     store = await after_a_run(ticks(), Table("out"))
     options = {"none": {}, "a store": {"store": Memory()}, "a checkpoint": {"resume": store.saved[0]}}[state]
     diary.at("out checks", FileExistsError("it has rows"))
-    with pytest.raises(RunFailedError, match="it has rows") as raised:  # noqa: PT012 - either line may raise
-        run = start(ticks(), Table("out"), **options)
-        assert not options
-        await run.done()
-    assert (raised.value.node, type(raised.value.error)) == ("out", FileExistsError)
+    if options:
+        with pytest.raises(RunFailedError, match="it has rows") as raised:
+            start(ticks(), Table("out"), **options)
+    failure = raised.value if options else start(ticks(), Table("out")).failure
+    assert (failure.node, type(failure.error)) == ("out", FileExistsError)
     assert diary.take("out", "save") == ["out checks"]
 
 
@@ -316,9 +316,9 @@ async def test_no_sink_takes_over_if_the_older_state_cannot_be_saved(case, targe
 
 @in_virtual_time
 async def test_a_run_without_a_store_takes_over_without_saving():
-    store = await after_a_run(ticks(), Table("a"))
-    assert has_begun(start(ticks(), heir("a", goes_back=True), resume=store.saved[0], allow_changed=True))
-    assert diary.take() == ["a checks", "a takes over", "a goes back"]
+    store = await after_a_run(Feed(), Table("a"))
+    assert has_begun(start(Feed(), heir("a", goes_back=True), resume=store.saved[0], allow_changed=True))
+    assert diary.take() == ["a checks", "a takes over", "feed told", "a goes back"]
 
 
 @pytest.mark.parametrize("is_restored", [False, True])
