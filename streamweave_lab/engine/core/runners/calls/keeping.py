@@ -68,9 +68,8 @@ class KeepingRunner(AsyncRunner):
         else:  # the run may have gone back just to get the results of a corrected function
             results = [each for each in map(Result._make, later) if each.version == self._version]
         self._kept = KeptResults(results, self._next_number)
-        name = self.node.name
         usable = [each for each in self._kept.all_unused(0) if each.value is not None]
-        message = f"{name} has kept {how_many(len(usable), 'result')} of finished calls"
+        message = f"{self.node.name} has kept {how_many(len(usable), 'result')} of finished calls"
         if old := sum(each.version != self._version for each in usable):
             what = "function" if self.node.config_type is None else "function or its old settings"
             message += f", {old:,} of them from the old {what}; to call again for all items, start without resume="

@@ -279,6 +279,7 @@ class CallRunner(OvertakingRunner):
         really_wait(max(due - now, pace.interval) + _READY_SECONDS)
         if not size:
             self._paced_until = due
+            self._waits_long |= due - now > _LONG_WAIT_SECONDS  # `_seconds_to_wait` knows only the usual interval
             self._timer = self.core.host.call_at(due, self._on_timer)
         elif self.node._shared_rates:
             self.highest_rate = self.items_in_a_call / pace.interval
