@@ -231,6 +231,24 @@ def test_an_async_sink_counts_like_any_other_and_a_step_keeps_its_attributes():
     assert shadow_of(drawn(step, sw.ForEach("o", write)), 1).first == {"o": ("7",)}
 
 
+def test_the_sources_still_send_the_watermarks_that_a_replaced_sink_needs():
+    class Decades(sw.Step):
+        """Sends the ten seconds in which event time was before each item, but asks for no such watermarks itself."""
+
+        window_granularity, decade = 1000.0, 0
+
+        def advanced(self, frontier):
+            self.decade = int(frontier // 10)
+
+        def on_item(self, item):
+            self.emit(self.out, self.decade)
+
+    sink = sw.Count("o")
+    sink.window_granularity = 10.0
+    done = shadow_of(drawn(Decades("m"), sink, sw.Replay("n", [1, 12, 13], time=float)))
+    assert done.first["o"][-1] == "1"
+
+
 def test_a_source_that_can_seek_only_when_it_is_open_takes_part_and_is_closed_afterwards():
     calls = []
 

@@ -76,6 +76,11 @@ def test_its_highest_rate_follows_its_arguments_and_the_costs_of_its_items(bench
     assert costly.runner.highest_rate == pytest.approx(1000 / 60 / 5, rel=0.1)
 
 
+def test_it_still_knows_what_its_items_cost_after_another_argument_than_the_rate_is_tuned(bench):
+    call = bench(concurrency=8, rate=sw.Rate("600/min", cost=int)).feed([1])
+    assert call.runner.items_to_fill(8) == call.tune(timeout=30).runner.items_to_fill(8) == 3
+
+
 # --- Batches and rates ---
 
 
@@ -140,6 +145,20 @@ def test_a_call_that_succeeds_is_no_failed_attempt_and_its_changes_stay(bench):
 
     call = bench(f=ask, attempts=2, concurrency=2).feed([[9], [0]])
     assert [*call.runner.items_by_stage().values()] == [[[9]], [], [], [[0, "seen"]]]
+
+
+def test_a_restart_of_a_call_with_state_forgets_only_the_items_since_its_last_checkpoint(bench):
+    class Remembering(sw.Call):
+        def snapshot(self):
+            return "state"
+
+        def restore(self, state):
+            pass
+
+    call = bench({5: [KeyError()]}, kind=Remembering, supervise={"call": "restart"}, has_error_port=False)
+    call.feed([0, 1, 2]).checkpoint()
+    (warning,) = call.feed([3, 4, 5]).wait(9).told("data.items_forgotten")
+    assert "2 items" in warning
 
 
 def test_each_attempt_counts_once(bench):

@@ -67,6 +67,11 @@ def test_a_slow_first_call_is_no_reason_however_many_items_or_results_are_behind
     assert not bench({0: [9]}, concurrency=concurrency).feed(range(30)).runner.is_stuck
 
 
+def test_nor_are_the_items_that_cannot_come_in_behind_it_however_long_their_calls_will_take(bench):
+    call = bench({0: [99]}, seconds=1, concurrency=2).feed(range(30)).wait(20)
+    assert (len(call.calls), call.runner.is_stuck) == (4 + AHEAD, False)
+
+
 def test_watermarks_do_not_count_among_the_results_that_a_retry_holds_up(bench):
     assert stuck(bench, delay=1).feed([0, 0.0, 1, 1.0, 2, 2.0]).checkpoint() is None
 
@@ -292,6 +297,13 @@ def test_an_input_that_has_ended_holds_up_neither_a_checkpoint_nor_the_other_inp
     assert unread(call.checkpoint()) == {"b": [0, 1]}
     assert call.feed([2], "b").calls == [0, 1, 2]
     assert (call.end("b").wait(61).out, call.runner.ended) == ([0, 1, 2], True)
+
+
+def test_a_checkpoint_waits_behind_an_earlier_barrier_that_only_one_input_brings_as_the_other_ends(bench):
+    call = stuck(bench, {0: [(1, busy())]}, sources=TWO).feed(range(4), "b").end("b")
+    call.do(call.core.send_barrier).checkpoint()
+    assert (call.wait(2).calls, call.saved()) == ([0, 1, 2, 3], None)
+    assert (call.wait(61).out, unread(call.saved())) == ([0, 1, 2, 3], {})
 
 
 @pytest.mark.parametrize("sources", [(Silent,), TWO])
