@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+import streamweave_lab as sw
 from streamweave_lab.connectors import SQLiteTable
 from streamweave_lab.errors import NoEventTimeError
 from streamweave_lab.testing import Drive
@@ -22,9 +23,9 @@ def table(tmp_path):
 class BehindSource(Drive):
     """A keyed sink that knows that its source has time="at"."""
 
-    def __init__(self, table, **options):
+    def __init__(self, table, *steps, **options):
         sink = table.sink(**{"key": "k", "commit": "batch"} | options)
-        self.core = SimpleNamespace(graph=graph_of([], sink))
+        self.core = SimpleNamespace(graph=graph_of([], sink, *steps))
         super().__init__(sink)
 
     def send(self, *log):
@@ -265,3 +266,10 @@ def test_rows_that_may_come_again_are_no_backfill(table, how):
     else:
         again.node._handover = object()
     assert again.send(put(1, 1)).finish().events == []
+
+
+def test_behind_running_results_only_an_older_result_of_the_same_run_warns(table):
+    run(table, [put(1, 9)], **CDC)
+    drive = BehindSource(table, sw.Reduce("last", lambda _, row: row, initial=None, key="k"), **CDC)
+    assert drive.send(put(1, 5)).events == []
+    assert [event for event, _, _ in drive.send(put(1, 4)).finish().events] == ["data.arrival_order"]

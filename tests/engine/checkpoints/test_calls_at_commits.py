@@ -255,6 +255,21 @@ async def test_a_wait_shows_our_own_sentences_as_they_are_unless_the_graph_hides
     assert start(ticks(), store=Memory(), redact=redact).checkpointer.commits.shown(error) == text
 
 
+@in_virtual_time
+async def test_a_call_that_does_not_answer_is_shown_within_a_second_after_its_usual_time(monkeypatch):
+    run, released = start(Feed(), store=Memory()), threading.Event()
+    await run.checkpoint()
+    commits = run.checkpointer.commits
+    monkeypatch.setattr(commit_calls, "SYSTEM_CLOCK", run.execution.core.clock)
+    monkeypatch.setattr(commits, "is_virtual", False)  # so the call gets a thread, as in real time
+    call = asyncio.ensure_future(commits.call("feed", lambda: released.wait(LIMIT)))
+    await asyncio.sleep(outages.SILENT_SECONDS + 1)
+    shown = waits(run)
+    released.set()
+    await call
+    assert shown == [("feed", "away")]
+
+
 # --- In real time ---
 
 

@@ -439,7 +439,7 @@ def test_a_checkpoint_that_the_end_of_the_run_overtakes_does_not_keep_what_an_ea
         assert (await run.checkpoint()).id == 2
         assert (await run.configure(number=2)).applied
         overtaken, _ = await asyncio.gather(run.checkpoint(), _stop_soon(run))
-        assert overtaken.problem == wording("the run ended before the barrier")
+        assert (overtaken.committed, overtaken.problem) == (False, wording("the run ended before the barrier"))
         assert [info.id for info in store.list("g")] == [2, 1]
 
     run_virtual(main())

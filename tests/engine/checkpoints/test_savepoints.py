@@ -98,7 +98,7 @@ def test_a_savepoint_of_a_paused_run_takes_no_item_and_leaves_it_paused(store):
         run = version("old", sw.Collect("out")).start(store=store)
         await asyncio.sleep(4.5)
         await run.pause()
-        saved = await run.savepoint("paused")
+        saved = await asyncio.wait_for(run.savepoint("paused"), 60)
         await asyncio.sleep(5)
         assert (run.status().state, len(run["out"].items)) == ("paused", 5)
         await run.resume()
@@ -125,6 +125,24 @@ def test_of_two_savepoints_with_one_name_one_is_refused_and_so_are_others_that_c
         with pytest.raises(StateError, match="pass store="):
             await run.savepoint("s")
         await run.stop()
+
+    run_virtual(main())
+
+
+def test_a_draining_run_refuses_a_savepoint_and_still_says_if_its_name_is_wrong(store):
+    async def slowly(_):
+        await asyncio.sleep(10)
+
+    async def main():
+        run = version("old", sw.ForEach("out", slowly)).start(store=store)
+        await asyncio.sleep(0.5)
+        drained = asyncio.ensure_future(run.drain())
+        await asyncio.sleep(0.5)
+        with pytest.raises(IllegalMoveError, match="is draining"):
+            await run.savepoint("late")
+        with pytest.raises(StateError, match="'before-12'"):
+            await run.savepoint("12")
+        await drained
 
     run_virtual(main())
 

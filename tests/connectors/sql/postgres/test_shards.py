@@ -101,3 +101,14 @@ def test_a_count_in_the_search_path_is_continued_only_by_the_writer_that_has_beg
     schema.shard(table=f"{other}.t", role=role, has_store=False).write(0, 0, 1)
     found = schema.execute(f"SELECT array_agg(n ORDER BY n), to_regclass('{other}.{COMMITS}') IS NULL FROM {other}.t")
     assert found == [([1], True) if case == "its own" else ([0, 1], False)]
+
+
+def test_a_rollback_finds_the_count_of_a_writer_that_has_begun_in_the_search_path(schema):
+    schema.shard().write(0, 0)
+    other = f"{schema.name}_other"
+    schema.execute(f"CREATE SCHEMA {other}")
+    for n in (1, 2):
+        schema.shard(table=f"{other}.t").write(n, n)
+    shard = schema.shard(table=f"{other}.t")
+    assert (shard.take_back(2), shard.said) == ((1, [], []), [])
+    assert schema.execute(f"SELECT n FROM {other}.t") == [(1,)]

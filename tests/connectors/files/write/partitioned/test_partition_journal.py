@@ -4,9 +4,11 @@ import errno
 import os
 from pathlib import Path
 
+import pyarrow as pa
 import pytest
 
-from streamweave_lab.connectors import CSVFile
+from streamweave_lab.connector_base.destination import Pending
+from streamweave_lab.connectors import ArrowFile, CSVFile
 from streamweave_lab.connectors.files.write.partitioned import destination, journal, open_parts
 from streamweave_lab.errors import StateError
 from streamweave_lab.testing import Drive
@@ -114,6 +116,17 @@ def test_a_resumed_run_finishes_a_day_for_which_it_gets_no_further_row(path):
     drive = resume(by_k(path), state).sleep(0).advance(MARCH + DAY).sleep(0)
     assert written(path.parent) == {"2024-03-01.jsonl": [0]}
     drive.finish()
+
+
+def test_a_file_gets_no_type_from_a_row_that_is_not_staged_yet(tmp_path):
+    sink = Drive(ArrowFile("out", tmp_path / "{k}.arrow", partition_by="k", max_rows=1)).node
+    files = sink.destination()
+    undoable = sink._undoable(files)
+    undoable.begin()
+    undoable.append(Pending("", True, 0, [files.row({"n": None, "k": "a"})], None), lambda: True)
+    files.row({"n": 1, "k": "b"})  # comes while the full spool waits for its chore
+    undoable.close()
+    assert pa.ipc.open_file((tmp_path / "a-000001.arrow").read_bytes()).schema.field("n").type == pa.null()
 
 
 # --- The disk ---

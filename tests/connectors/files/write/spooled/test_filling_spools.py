@@ -4,6 +4,7 @@ import errno
 import os
 import shutil
 
+import pyarrow as pa
 import pytest
 
 from streamweave_lab.clock import VirtualClock
@@ -12,6 +13,7 @@ from streamweave_lab.connectors.files.write.growing_file import GrowingFile
 from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.connectors.files.write.spooled.joined_rows import JoinedRows
 from streamweave_lab.connectors.files.write.spooled.spools import Limits, Part
+from streamweave_lab.connectors.files.write.spooled.table_file import TableFile
 from streamweave_lab.errors import StateError
 from tests.connectors.driven import kill
 from tests.connectors.files.write.spooled.output import FOREIGN, journal_of
@@ -82,6 +84,18 @@ def test_a_batch_fills_several_files_and_no_empty_one_follows_them(out):
     drive.batch(numbered(5, 6)).finish()
     assert (out.files(), out.spools()) == ({1: [0, 1], 2: [2, 3], 3: [4, 5]}, {})
     assert not Ledger(out.path).numbers()  # without a store there is no rollback
+
+
+@pytest.mark.parametrize("out", [".arrow"], indirect=True)
+def test_a_file_gets_no_type_from_a_row_that_is_not_staged_yet(out):
+    sink = out.opened(max_rows=1).node
+    files = sink.destination()
+    journal = sink._undoable(files)
+    journal.begin()
+    journal.append(Pending("", True, 0, [files.row({"n": None})], None), lambda: True)
+    files.row({"n": 1})  # comes while the full spool waits for its chore
+    journal.close()
+    assert pa.ipc.open_file(out.file(1).read_bytes()).schema.types == [pa.null()]
 
 
 # --- The age of a file ---
@@ -167,6 +181,14 @@ def test_a_spool_without_rows_does_not_hinder_a_new_run(out):
     os.truncate(out.spools()[0], 0)
     out.started().batch(numbered(7, 8)).finish()
     assert (out.files(), out.spools()) == ({0: [7]}, {})
+
+
+def test_a_subclass_without_a_format_is_told_what_to_define(out):
+    class Bare(TableFile):
+        pass
+
+    with pytest.raises(NotImplementedError, match="Bare must define _format"):
+        Bare("rows", out.path, "new", None, None, None).destination()
 
 
 def test_a_check_refuses_the_file_of_an_earlier_run(out):

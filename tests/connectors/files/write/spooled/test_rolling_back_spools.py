@@ -223,3 +223,13 @@ def test_without_a_ledger_a_shard_that_has_written_nothing_has_no_file(out):
     state = out.worker().commit()
     out.put_foreign(0)
     assert (roll_back(out, state), out.files()) == (0, {0: FOREIGN})
+
+
+def test_without_a_ledger_the_files_of_a_shard_end_before_the_first_of_its_spools(out):
+    worker = out.worker(max_rows=2)
+    state = worker.commit()
+    worker.commit(numbered(3))
+    out.spools()[2].with_name(f"{state['writer']}-1.spool").write_bytes(b"0\r\n1\r\n")
+    out.put_foreign(1)
+    out.forget_notes()
+    assert (roll_back(out, state), out.files(), out.spools()) == (3, {1: FOREIGN}, {})
