@@ -24,13 +24,15 @@ _PACKAGE = {
     "columns": "connectors/files/write/test_columns_to_files.py judge",
     "connector_base": "connectors/base connectors/files/write connectors/sql systems/shared",
     "connector_base/splits": "systems/kafka systems/mqtt systems/redis",
-    "connectors/files/write": "connectors/base connectors/test_written_values.py promises/test_folders.py",
+    "connectors/files/write": (
+        "connectors/base connectors/files/write connectors/test_written_values.py promises/test_folders.py"
+    ),
     "connectors/formats": "connectors/files/read judge",
     "connectors/kafka": "systems/kafka systems/shared",
     "connectors/messages": "systems/kafka systems/mqtt systems/redis systems/shared systems/web",
     "connectors/mqtt": "systems/mqtt systems/shared",
     "connectors/redis": "systems/redis systems/shared",
-    "connectors/sql": "connectors/base connectors/test_written_values.py operators/newest",
+    "connectors/sql": "connectors/base connectors/sql connectors/test_written_values.py operators/newest",
     "connectors/web": "systems/shared systems/web",
     "engine/checkpoints": "engine/resuming engine/test_suspend.py state",
     "engine/core": "engine random_graphs verbs",

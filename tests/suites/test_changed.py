@@ -32,6 +32,7 @@ def test_each_file_of_the_package_has_tests():
         ("streamweave_lab/engine/core/deleted.py", "tests/engine/resuming", "tests/cluster"),
         ("streamweave_lab/engine/tracing/a.py", "tests/engine/tracing", "tests/engine/core"),
         ("streamweave_lab/connectors/files/write/lines/a.py", "tests/connectors/files/write", "tests/systems/kafka"),
+        ("streamweave_lab/connectors/sql/sqlite/a.py", "tests/connectors/sql/test_changes.py", "tests/systems/kafka"),
         ("streamweave_lab/connectors/redis/a.py", "tests/systems/redis", "tests/connectors/files"),
         ("streamweave_lab/cli/course/a.py", "tests/browser/lite", "tests/cli/bundle"),
         ("streamweave_lab/runbooks/faults/a.py", "notebooks/runbooks", "notebooks/teach"),
@@ -184,9 +185,15 @@ def test_a_given_folder_has_the_tests_of_all_its_files_and_the_command_says_what
     choice, said = choose("./streamweave_lab/connectors/", "--draw", "7")
     assert "tests/systems/kafka" in choice.whole
     assert said.startswith(f"Assuming a change of streamweave_lab/connectors. In full: {', '.join(choice.whole)}.")
-    assert f"in this turn {choice.turn}." in said
-    assert f"named above: {'; '.join(choice.resting)}." in said
+    assert f"the turn of {choice.turn}." in said
+    assert f"what runs in full: {'; '.join(choice.resting)}." in said
     assert repeating_arguments(said) == ["streamweave_lab/connectors", "--draw", "7"]
+
+
+def test_a_dry_run_prints_the_choice_and_leaves_nothing_to_run(choose, capsys):
+    with pytest.raises(FileNotFoundError, match="choice"):
+        choose(CORE, "--dry-run")
+    assert "In full: tests/engine" in capsys.readouterr().out
 
 
 @pytest.mark.systems
@@ -199,7 +206,7 @@ def test_the_newest_commit_draws_and_its_changes_choose(choose, project):
     later, said = choose()
     assert (earlier.whole, later.whole[0]) == (["tests/test_quickstart_script.py"], "tests/manual")
     assert earlier.draw != later.draw
-    assert ": 1 files." in said
+    assert ": 1. In full" in said
     assert choose(*repeating_arguments(said))[0] == later
     assert choose("--since", "HEAD~2")[0].whole == sorted([*earlier.whole, *later.whole])
     assert "In full: nothing." in choose("--since", "HEAD")[1]

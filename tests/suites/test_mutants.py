@@ -121,7 +121,8 @@ def mutants(tmp_path):
     (tmp_path / "test_shop.py").write_text(TESTS)
 
     def run(*arguments, code=0):
-        command = [sys.executable, "-m", "tests.suites.mutants", *arguments, "--tests", "test_shop.py"]
+        command = ["sh", "-c", 'COMMAND_PID=$$ exec "$@"', "sh", sys.executable, "-m", "tests.suites.mutants"]
+        command += [*arguments, "--tests", "test_shop.py"]
         environ = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
         ended = subprocess.run(command, cwd=tmp_path, env=environ, capture_output=True, text=True)
         assert ended.returncode == code, ended.stdout + ended.stderr
@@ -137,9 +138,9 @@ def test_the_survivors_are_listed_until_a_new_test_catches_them(mutants, tmp_pat
     assert "1 tests fail without a bug" in said
     assert "caught 5 of 8 bugs" in said  # among them an endless loop, and a bug in a property
     assert [line.partition("] ")[2] for line in report.read_text().splitlines()] == [
-        "`1` becomes `2`: all 1 tests that reach it have passed",
-        "`self.last = price` is left out: all 1 tests that reach it have passed",
-        "`min(prices)` becomes `max(prices)`: no test reaches it in its own process",
+        "`1` becomes `2`: all tests that reach it have passed (1)",
+        "`self.last = price` is left out: all tests that reach it have passed (1)",
+        "`min(prices)` becomes `max(prices)`: none of the searched tests reaches it, except perhaps in another process",
     ]
     assert (tmp_path / "shop.py").read_text() == SHOP
 
@@ -167,6 +168,18 @@ def test_a_test_that_begins_to_fail_without_the_bug_catches_nothing_and_the_next
 
 
 @pytest.mark.systems
+def test_an_interrupted_run_lists_the_bugs_that_it_has_not_tried(mutants, tmp_path):
+    (tmp_path / "test_shop.py").write_text(
+        "import os, signal, sys\nfrom shop import Shop\n"
+        "def test_interrupting():\n    Shop().sell(1)\n"
+        "    if 'tests.suites.mutants.trials' in sys.argv:\n"
+        "        os.kill(int(os.environ['COMMAND_PID']), signal.SIGINT)\n        signal.pause()\n"
+    )
+    assert "interrupted" in mutants("shop.py:16-17", "--processes", "1", code=1)
+    assert (tmp_path / "build/mutants/survivors.txt").read_text().count(": not tried yet\n") == 2
+
+
+@pytest.mark.systems
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -174,6 +187,7 @@ def test_a_test_that_begins_to_fail_without_the_bug_catches_nothing_and_the_next
         ([".."], "the project has no '..'"),
         (["shop.py:2"], "no bug fits into shop.py:2"),
         (["shop.py", "--count", "0"], "must be above 0"),
+        (["shop.py", "--again", "pyproject.toml"], "pyproject.toml lists no bug of these paths"),
         (["shop.py", "--again", "none.txt"], "there is no report 'none.txt'"),
     ],
 )

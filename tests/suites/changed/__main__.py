@@ -21,6 +21,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("paths", nargs="*", metavar="PATH", help="assume that these have changed, and do not ask git")
     parser.add_argument("--since", metavar="COMMIT", help="compare with this commit")
     parser.add_argument("--draw", metavar="TEXT", help="draw the other cases by this text (the newest commit)")
+    parser.add_argument("--dry-run", action="store_true", help="print the choice, and run nothing")
     return parser
 
 
@@ -49,14 +50,14 @@ def _changes(paths: list[str], since: str | None) -> tuple[list[str], list[str],
     if not base:
         return [CORE], [CORE], f"There is no history to compare with. Assuming a change of {CORE}."
     changed = changed_since(ROOT, base)
-    return changed, ["--since", base], f"Changed since {base}: {len(changed)} files."
+    return changed, ["--since", base], f"Changed files since {base}: {len(changed)}."
 
 
 def _description(choice: Choice) -> list[str]:
     return [
         f"In full: {', '.join(choice.whole) or 'nothing'}.",
-        f"A few cases: every other test function, and in this turn {choice.turn}.",
-        f"Left out until their turn, but for what is named above: {'; '.join(choice.resting) or 'nothing'}.",
+        f"A few cases of each function: the remaining tests. Of the slow groups, it is the turn of {choice.turn}.",
+        f"Left out, except what runs in full: {'; '.join(choice.resting) or 'nothing'}.",
         "Left to `bash tests/run`: the quick tests.",
     ]
 
@@ -65,7 +66,8 @@ def main() -> None:
     options = _parser().parse_args()
     changed, arguments, sentence = _changes(options.paths, options.since)
     choice = Choice.of(changed, options.draw or commit_of(ROOT, "HEAD") or "0")
-    choice.write(options.into)
+    if not options.dry_run:
+        choice.write(options.into)
     for line in [sentence, *_description(choice)]:
         print(textwrap.fill(line, 120, subsequent_indent="    ", break_on_hyphens=False))
     print(f"To repeat this choice: bash tests/run changed {shlex.join([*arguments, '--draw', choice.draw])}")

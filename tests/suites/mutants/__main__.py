@@ -25,6 +25,7 @@ _MARKS = "not long and not browser"
 _NOT_COPIED = shutil.ignore_patterns(".git", ".venv", ".*_cache", "node_modules", "build", "artifacts")
 _KEPT = Path("build/mutants")
 _SURVIVORS = _KEPT / "survivors.txt"
+_CAUGHT = _KEPT / "caught.txt"
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -44,7 +45,7 @@ def _python_files(path: str, pattern: str) -> list[str]:
     """Return the files at or under a path, as the project's root names them."""
     found = Path(path).resolve()
     if not found.exists() or not found.is_relative_to(Path.cwd()):
-        sys.exit(f"tests/run: the project has no '{path}'. Give paths from its root, such as streamweave_lab/config.")
+        sys.exit(f"tests/run: the project has no '{path}'. Give a path from its root.")
     files = sorted(found.rglob(pattern)) if found.is_dir() else [found]
     return [file.relative_to(Path.cwd()).as_posix() for file in files if file.suffix == ".py"]
 
@@ -66,8 +67,10 @@ def _listed_in(report: Path, possible: list[Bug]) -> list[Bug]:
         sys.exit(f"tests/run: there is no report '{report}'. The last one is {_SURVIVORS}.")
     names = set(re.findall(r"\[([0-9a-f]{10})\]", report.read_text(encoding="utf-8")))
     bugs = [bug for bug in possible if bug.name in names]
+    if not bugs:
+        sys.exit(f"tests/run: {report} lists no bug of these paths. Give the paths of the run that has written it.")
     if len(bugs) < len(names):
-        print(f"{len(names) - len(bugs)} bugs of {report} are in other paths, or their code has changed.")
+        print(f"Leaving out {len(names) - len(bugs)} of {report}: they are in other paths, or their code has changed.")
     return bugs
 
 
@@ -127,19 +130,24 @@ def _try(copies: list[Path], bugs: list[Bug], reach: Reach, seconds: float) -> I
 
 def _survivor(bug: Bug, passed: int, reaching: int) -> str:
     if not reaching:
-        return f"{bug}: no test reaches it in its own process"
+        return f"{bug}: none of the searched tests reaches it, except perhaps in another process"
     if passed < reaching:
         return f"{bug}: {passed} of the {reaching} tests that reach it have passed; --seconds can allow more"
-    return f"{bug}: all {reaching} tests that reach it have passed"
+    return f"{bug}: all tests that reach it have passed ({reaching})"
 
 
 def _run(bugs: list[Bug], sources: list[str], test_files: list[str], options: argparse.Namespace) -> None:
-    by_name, survivors = {bug.name: bug for bug in bugs}, {}
+    by_name = {bug.name: bug for bug in bugs}
+    # A bug is listed until it is caught, so that `--again` continues an interrupted run.
+    survivors = {bug: f"{bug}: not tried yet" for bug in sorted(bugs, key=_place)}
+
+    def write_survivors() -> None:
+        _SURVIVORS.write_text("".join(f"{line}\n" for line in survivors.values()), "utf-8")
 
     def note_survivor(bug: Bug, passed: int, reaching: int) -> None:
         survivors[bug] = _survivor(bug, passed, reaching)
         print(survivors[bug], flush=True)
-        _SURVIVORS.write_text("".join(f"{survivors[each]}\n" for each in sorted(survivors, key=_place)), "utf-8")
+        write_survivors()
 
     with tempfile.TemporaryDirectory(prefix="bugs", ignore_cleanup_errors=True) as scratch:
         Path(scratch).chmod(0o755)  # PostgreSQL runs as another user if we are root
@@ -150,22 +158,25 @@ def _run(bugs: list[Bug], sources: list[str], test_files: list[str], options: ar
             print(f"{len(reach.failing)} tests fail without a bug, and are left out. One is {reach.failing[0]}")
         for copy in copies[1:]:
             shutil.copytree(copies[0], copy, symlinks=True)
-        _SURVIVORS.write_text("")
+        write_survivors()
         reached = []
-        for bug in sorted(bugs, key=_place):
+        for bug in [*survivors]:
             if reach.tests_for(bug):
                 reached.append(bug)
             else:
                 note_survivor(bug, 0, 0)
-        with (_KEPT / "caught.txt").open("w", encoding="utf-8", buffering=1) as caught:
+        with _CAUGHT.open("w", encoding="utf-8", buffering=1) as caught:
             for result in _try(copies, reached, reach, options.seconds) if reached else ():
+                bug = by_name[result["name"]]
                 if result["caught_by"]:
-                    print(f"{by_name[result['name']]}: {result['caught_by']}", file=caught)
+                    print(f"{bug}: {result['caught_by']}", file=caught)
+                    del survivors[bug]
+                    write_survivors()
                 else:
-                    note_survivor(by_name[result["name"]], result["passed"], result["reaching"])
-    print(f"The tests have caught {len(bugs) - len(survivors)} of {len(bugs)} bugs.")
+                    note_survivor(bug, result["passed"], result["reaching"])
+    print(f"The tests have caught {len(bugs) - len(survivors)} of {len(bugs)} bugs. {_CAUGHT} names these.")
     if survivors:
-        print(f"A survivor needs a test, unless it changes no behaviour. `--again {_SURVIVORS}` tries these again.")
+        print(f"A survivor needs a test, unless it changes no behaviour. Add `--again {_SURVIVORS}` to try them again.")
 
 
 def _place(bug: Bug) -> tuple[str, int]:
@@ -190,7 +201,7 @@ def main() -> None:
     try:
         _run(bugs, sources, test_files, options)
     except KeyboardInterrupt:
-        sys.exit(f"tests/run: interrupted. The survivors so far are in {_SURVIVORS}.")
+        sys.exit(f"tests/run: interrupted. If bugs were tried, {_SURVIVORS} has the survivors and the untried ones.")
 
 
 if __name__ == "__main__":
