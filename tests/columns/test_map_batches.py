@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections import Counter
-from datetime import datetime
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 
 import pandas as pd
@@ -20,6 +20,7 @@ from streamweave_lab.testing.loop import run_virtual
 
 ROWS = [{"at": n, "qty": None if n % 97 == 50 else n % 7, "shop": "ab"[n % 2]} for n in range(600)]
 DOUBLED = [row | {"twice": None if row["qty"] is None else row["qty"] * 2} for row in ROWS]
+NOON = datetime(2024, 1, 1, 12, tzinfo=UTC)
 DOUBLERS = {
     "pandas": lambda frame: frame.assign(twice=frame["qty"] * 2),
     "polars": lambda frame: frame.lazy().with_columns(twice=pl.col("qty") * 2),
@@ -196,6 +197,24 @@ def test_a_stray_field_fails_only_its_own_row():
     rows = [{"a": n, "b": 1} | ({"note": "x"} if n == 5 else {}) for n in range(20)]
     out, bad = through(lambda frame: frame.assign(p=frame.to_numpy() @ [1, 2]), rows)
     assert ([row["p"] for row in out], [each.item for each in bad]) == ([n + 2 for n in range(20) if n != 5], [rows[5]])
+
+
+@pytest.mark.parametrize(
+    ("values", "calls"),
+    [
+        ([1, 2.5], [[1, 2.5]]),
+        (["a", b"b"], [["a"], [b"b"]]),
+        ([date(2024, 1, 1), datetime(2024, 1, 1, 12)], [[date(2024, 1, 1)], [datetime(2024, 1, 1, 12)]]),
+        ([NOON, NOON], [[NOON, NOON]]),
+        ([NOON, NOON.astimezone(timezone(timedelta(hours=2)))], [[NOON], [NOON]]),
+    ],
+)
+def test_values_share_a_call_only_if_one_column_holds_them_unchanged(values, calls):
+    seen = []
+    out, bad = through(
+        lambda table: seen.append(table["v"].to_pylist()) or table, [{"v": each} for each in values], format="arrow"
+    )
+    assert (seen, [row["v"] for row in out], bad) == (calls, values, [])
 
 
 def test_nan_beside_texts_is_a_missing_text():

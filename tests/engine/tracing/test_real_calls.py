@@ -45,6 +45,12 @@ def test_each_trace_tells_before_its_first_call(capsys):
         ([rows()], {"attempts": 5}, "If calls fail, it makes up to 15 in all.", 3),
         ([rows()], {"split": True}, "up to 37 in all.", 3),
         ([rows(every=1)], {}, "or up to 20 calls if wait=", 20),
+        (
+            [rows(), sw.Map("row", lambda n: {"n": n}), sw.MapBatches("same", lambda table: table, format="arrow")],
+            {},
+            "at most 3 real calls for at most 20 items.",
+            3,
+        ),
         ([rows(), sw.FlatMap("parts", lambda n: [n] * 4)], {}, "depends on what parts sends.", 10),
     ],
 )
