@@ -43,9 +43,9 @@ def notes(path: Any, **how: Any) -> dict[str, str]:
     return {node.name: node.columns_note for node in status.nodes if node.columns_note}
 
 
-@pytest.mark.parametrize("table", [FRAME, pl.from_pandas(FRAME), pa.table(FRAME), pa.record_batch(FRAME)])
-def test_a_graph_with_names_runs_on_columns_without_being_asked(table: Any) -> None:
-    run = sw.Graph("g", rows(table) >> valid() >> stats() >> sw.Collect("out")).run_to_end()
+@pytest.mark.parametrize("table_of", [pd.DataFrame, pl.from_pandas, pa.table, pa.record_batch])
+def test_a_graph_with_names_runs_on_columns_without_being_asked(table_of: Any) -> None:
+    run = sw.Graph("g", rows(table_of(FRAME)) >> valid() >> stats() >> sw.Collect("out")).run_to_end()
     assert [row["n"] for row in run["out"].items] == [50] * 4
     assert [node.on_columns for node in run.status().nodes] == [True, True, True, False]
 

@@ -163,7 +163,9 @@ def test_a_test_that_begins_to_fail_without_the_bug_catches_nothing_and_the_next
         "def test_broken_later():\n    Shop().sell(1)\n    assert 'tests.suites.mutants.trials' not in sys.argv\n"
         "def test_selling():\n    shop = Shop()\n    shop.sell(sum(range(3_000_000)))\n    assert shop.sales\n"
     )
-    assert "caught 1 of 2 bugs" in mutants("shop.py:16-17", "--processes", "1")
+    said = mutants("shop.py:16-17", "--processes", "1")
+    assert "caught 1 of 2 bugs" in said
+    assert said.count("test_broken_later fails in a fork even without a bug") == 1
     assert (tmp_path / "build/mutants/caught.txt").read_text().endswith("left out: test_shop.py::test_selling\n")
 
 

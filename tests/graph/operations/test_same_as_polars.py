@@ -18,7 +18,7 @@ from tests.examples import examples
 from tests.graph.operations.samples import AS_IN_POLARS, TABLE, exactly, on_columns, written_with
 
 a = sw.col("a")
-ROWS, FRAME = TABLE.to_pylist(), pl.from_arrow(TABLE)
+ROWS = TABLE.to_pylist()
 
 
 def check_same(expression, values):
@@ -29,7 +29,7 @@ def check_same(expression, values):
 @pytest.mark.parametrize("name", AS_IN_POLARS)
 def test_an_expression_has_the_values_of_polars_on_rows_and_on_columns(name):
     for text in AS_IN_POLARS[name]:
-        expression, theirs = written_with(sw, text), FRAME.select(written_with(pl, text)).to_series()
+        expression, theirs = written_with(sw, text), pl.from_arrow(TABLE).select(written_with(pl, text)).to_series()
         ours = list(map(expression, ROWS))
         if theirs.dtype.is_float():
             assert ours == [each and pytest.approx(each, rel=1e-14) for each in theirs.fill_nan(None)], text

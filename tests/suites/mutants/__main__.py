@@ -168,6 +168,8 @@ def _run(bugs: list[Bug], sources: list[str], test_files: list[str], options: ar
         with _CAUGHT.open("w", encoding="utf-8", buffering=1) as caught:
             for result in _try(copies, reached, reach, options.seconds) if reached else ():
                 bug = by_name[result["name"]]
+                for test in result["broken"]:
+                    print(f"{test} fails in a fork even without a bug, and is left out. See tests/README.md.")
                 if result["caught_by"]:
                     print(f"{bug}: {result['caught_by']}", file=caught)
                     del survivors[bug]

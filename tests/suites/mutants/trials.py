@@ -43,9 +43,10 @@ class _Trials:
         self._passes: dict[str, bool] = {}
 
     def try_bug(self, bug: Bug) -> dict[str, object]:
-        """Return the test that has caught the bug, if any, and how many of those that reach it have passed."""
+        """Return the test that has caught the bug, if any, how many have passed, and those that fail without it."""
         tests = self._likeliest_first(bug)
-        passed, result = 0, {"name": bug.name, "reaching": len(tests), "caught_by": None}
+        broken: list[str] = []
+        passed, result = 0, {"name": bug.name, "reaching": len(tests), "caught_by": None, "broken": broken}
         # The measured times decide, so that a busy machine runs the same tests.
         begins = accumulate((self._reach.seconds[test] for test in tests), initial=0)
         tests = tests[: bisect_left([*begins], self._seconds)]
@@ -55,6 +56,8 @@ class _Trials:
             if failed and self._is_due_to(bug, failed, was_alone=count == 0):
                 self._caught_at[bug.file, failed].append(bug.line)
                 return result | {"passed": passed, "caught_by": failed}
+            if failed and not self._passes[failed]:
+                broken.append(failed)
             tests = tests[count + 1 :]
         return result | {"passed": passed}
 
