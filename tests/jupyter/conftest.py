@@ -55,13 +55,15 @@ class Kernel:
         while message.get("msg_type") != "execute_input" or message["parent_header"].get("msg_id") != asked:
             message = self.client.get_iopub_msg(timeout=120)
 
-    def completions(self, code: str) -> list[str]:
-        asked = self.client.complete(code, len(code))
+    def reply_to(self, asked: str) -> dict[str, Any]:
         while True:
             answer = self.client.get_shell_msg(timeout=120)
             if answer["parent_header"].get("msg_id") == asked:
-                start = answer["content"]["cursor_start"]
-                return [code[:start] + match for match in answer["content"]["matches"]]
+                return answer["content"]
+
+    def completions(self, code: str) -> list[str]:
+        answer = self.reply_to(self.client.complete(code, len(code)))
+        return [code[: answer["cursor_start"]] + match for match in answer["matches"]]
 
     def restart(self) -> None:
         """As the button does: ask, wait, then kill."""

@@ -68,7 +68,7 @@ def wait_for(kernel: Kernel, widget: str, fits: Callable[[dict[str, Any]], objec
 def test_views_fill_and_drain_ends_a_cell_that_awaits_the_run(kernel: Kernel) -> None:
     chart, table, console = kernel.cell(START).printed.split()
     kernel.begin("await run.done()")
-    kernel.client.execute("pass")  # as after Run All, more cells wait before the messages of the page
+    queued = kernel.client.execute("pass")  # as after Run All, more cells wait before the messages of the page
 
     tell(kernel, chart, do="see", view="v", query={"zoom": None, "asked": 0})
     wait_for(kernel, chart, lambda said: said.get("rows"))
@@ -81,6 +81,8 @@ def test_views_fill_and_drain_ends_a_cell_that_awaits_the_run(kernel: Kernel) ->
     tell(kernel, console, do="drain", id="2")
     wait_for(kernel, console, lambda said: (said.get("answer"), said.get("stage")) == ("2", "done"))
 
+    # ipykernel 7.0 to 7.3 can overlook a request that arrives while a reply leaves: ipython/ipykernel#1554.
+    assert kernel.reply_to(queued)["status"] == "ok"
     assert kernel.cell(IN_A_THREAD).status == "ok"
     told = kernel.cell("print(run.status().state, crashes, heard)")
     assert told.printed == "stopped [] ['see', 'report', 'drain']\n"
