@@ -349,8 +349,8 @@ class Follower(TextReader):
     def _read_track(self, track: Track, text: TextFile, split: Split) -> Steps[None]:
         """Do the work of one track in this poll. If its file has moved, leave it to the next poll."""
         try:
-            if track.entry.log in self._postponed_logs and self._splits.timing is None:
-                return  # without event times, the files of a log must be read in their order
+            if track.entry.log in self._postponed_logs:
+                raise MovedMeanwhileError  # its lines would overtake those of the file that has moved
             if track.is_read:
                 yield from self._handle_unchanged(track, text, split)
             else:

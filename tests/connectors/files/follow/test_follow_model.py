@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from streamweave_lab.connector_base.splits import in_splits
@@ -97,6 +97,8 @@ def number_in(item):
     dated=st.booleans(),
     piece=st.sampled_from([5, 1000]),
 )
+# The copy is renamed after it was listed, and before it is read.
+@example(actions=["write", "copy_and_truncate", "write", "write", "rename"], moves=[1], dated=False, piece=1000)
 @pytest.mark.parametrize(("pattern", "time"), [("app.log", None), ("app.log*", None), ("app.log*", number_in)])
 @pytest.mark.parametrize("header", ["", "text\n"])
 def test_each_line_comes_once(pattern, time, header, actions, moves, dated, piece):
