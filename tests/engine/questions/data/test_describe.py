@@ -28,12 +28,13 @@ from streamweave_lab.engine.questions.routing import answer_of
 from streamweave_lab.status.data.description import Description
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.questions.data.feeds import described, orders
+from tests.sketches import needs_sketches
 
 
+@needs_sketches
 @pytest.mark.costly
 @pytest.mark.parametrize("file", ["planes.csv", "weather.csv", pytest.param("flights.csv.zip", marks=pytest.mark.long)])
 def test_a_full_look_equals_the_summary_of_duckdb(file):
-    pytest.importorskip("datasketches")
     table = pd.read_csv(find_data("test", file))
     found = described(table, full=True)
     database = duckdb.connect().register("t", table)
@@ -49,9 +50,9 @@ def test_a_full_look_equals_the_summary_of_duckdb(file):
             assert [*ours.percentiles[25:76:25]] == [*np.percentile(column, [25, 50, 75], method="inverted_cdf")]
 
 
+@needs_sketches
 @pytest.mark.costly
 def test_very_many_values_are_estimated_and_keep_their_exact_range_and_mean():
-    pytest.importorskip("datasketches")
     dice = Random(1)
     numbers = [7 if dice.random() < 0.2 else dice.gauss(1e9, 1) for _ in range(60_000)]
     found = described(numbers, full=True)

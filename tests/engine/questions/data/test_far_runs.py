@@ -11,6 +11,7 @@ from streamweave_lab.engine.questions.data.describe import DescribeQuestion, Exa
 from streamweave_lab.engine.questions.routing import answer_of
 from tests.cluster.forked import forked_workers
 from tests.http.helpers import NO_TLS, TOKEN
+from tests.sketches import needs_sketches
 from tests.waiting import until
 
 pytestmark = pytest.mark.systems
@@ -39,6 +40,7 @@ async def check(run):
         await run.hot_keys("parse")
 
 
+@needs_sketches
 @forked_workers()
 def test_the_looks_of_all_shards_add_up_also_for_an_attached_run():
     def from_outside(url):
@@ -62,5 +64,4 @@ def test_the_looks_of_all_shards_add_up_also_for_an_attached_run():
             await run.stop()
         assert "has ended" in (await run.describe("parse")).summary
 
-    pytest.importorskip("datasketches")
     asyncio.run(main())
