@@ -76,7 +76,8 @@ class Opened:
         before = file.stat().st_mtime_ns
         self.page.keyboard.press("Escape")
         self.page.keyboard.press("Control+s")
-        wait_until(lambda: file.stat().st_mtime_ns > before and bool(file.read_text()))
+        # Jupyter writes the file in place, and only the notebook's own brace is not indented.
+        wait_until(lambda: file.stat().st_mtime_ns > before and file.read_bytes().endswith(b"\n}\n"))
         return [cell for cell in json.loads(file.read_text())["cells"] if cell["cell_type"] == "code"]
 
 
