@@ -38,7 +38,7 @@ _PACKAGE = {
     "engine/core": "engine random_graphs verbs",
     "engine/core/runners/calls": "operators/calls",
     "engine/resuming": "engine/checkpoints engine/replacing promises/test_stored.py",
-    "examples": "notebooks",
+    "examples": "cli/commands/test_headless.py notebooks",
     "extras.py": "extras",
     "graph/code": "engine/replacing engine/resuming graph",
     "graph/drawing": "browser/drawing",
@@ -66,7 +66,9 @@ _OTHERS = {
     ),
     "binder": "tests/browser/test_binder_environment.py tests/notebooks/test_binder.py",
     "frontend": "tests/browser/console tests/browser/drawing tests/jupyter/test_assets.py",
-    "frontend/lab streamweave_lab/jupyter/lab": "tests/browser/test_lab_extension.py tests/jupyter/lab",
+    "frontend/lab streamweave_lab/jupyter/lab": (
+        "tests/browser/test_lab_extension.py tests/cli/commands/test_quickstart_lab.py tests/jupyter/lab"
+    ),
     "notebooks/runbooks streamweave_lab/runbooks": "notebooks/runbooks tests/notebooks",
     "notebooks/teach": "notebooks/teach tests/browser/lite tests/notebooks",
     "pyproject.toml": "tests/extras tests/suites",

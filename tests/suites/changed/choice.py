@@ -22,9 +22,27 @@ TURNS = {
         "tests/systems/life",
         "tests/troubles",
     ],
+    "the drills of signals and outages": [
+        "tests/cli/service",
+        "tests/cluster/coordinator/test_standby.py",
+        "tests/connectors/sql/test_failover.py",
+        "tests/http/client/test_outages.py",
+        "tests/journeys",
+        "tests/notebooks/test_runbook_branches.py",
+        "tests/notebooks/test_runbooks.py",
+        "tests/runbooks/diagnosis",
+        "tests/state/stores/test_postgres_faults.py",
+    ],
     "the brokers": ["tests/systems/kafka", "tests/systems/mqtt", "tests/systems/redis"],
-    "the course's site and Colab": ["tests/browser/lite", "tests/colab"],
-    "the manual's site": ["tests/test_reference.py"],
+    "the course's site and Colab": ["tests/browser/lite", "tests/cli/course", "tests/colab"],
+    "the manual's site and the tools": [
+        "tests/cli/bundle",
+        "tests/cli/commands/test_headless.py",
+        "tests/cli/commands/test_quickstart_lab.py",
+        "tests/suites",
+        "tests/test_quickstart_script.py",
+        "tests/test_reference.py",
+    ],
 }
 """One of these has its turn. The others run only as far as they belong to the changed code."""
 
