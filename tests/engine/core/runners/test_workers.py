@@ -146,12 +146,14 @@ def test_items_before_a_change_of_configuration_use_the_old_one_and_those_after_
         run = Graph("config", Replay("n", count()) >> step >> Collect("all")).start(Factor())
         await until(lambda: run["all"].items)
         assert (await run.configure(factor=2)).applied
+        first_after = run["n"].position
+        await until(lambda: len(run["all"].items) > first_after)  # backpressure may have held the source until now
         assert (await run.drain()).complete
         items = run["all"].items
         factors = [factor for _, factor in items]
         assert [item for item, _ in items] == list(range(len(items)))
         assert factors == sorted(factors)
-        assert set(factors) == {1, 2}
+        assert (factors[0], factors[first_after]) == (1, 2)
 
     asyncio.run(main())
     assert left() == []
