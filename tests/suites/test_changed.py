@@ -74,6 +74,12 @@ def test_each_group_gets_its_turn_and_rests_only_while_its_code_is_unchanged():
     assert all({*choice.resting} == {*TURNS} - {choice.turn, "the brokers"} for choice in choices)
 
 
+def test_no_group_gets_a_turn_if_only_pages_have_changed():
+    assert {*Choice.of(["README.md", "docs/index.md"], "0").resting} == {*TURNS}
+    assert Choice.of(["README.md", "quickstart.py"], "0").turn in TURNS
+    assert Choice.of([], "0").turn in TURNS
+
+
 class Repository:
     def __init__(self, root):
         self.root = root

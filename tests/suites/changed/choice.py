@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable
+from collections.abc import Collection
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -44,7 +44,7 @@ TURNS = {
         "tests/test_reference.py",
     ],
 }
-"""One of these has its turn. The others run only as far as they belong to the changed code."""
+"""One of these has its turn, unless only pages have changed. The others run as far as they belong to the change."""
 
 
 @dataclass(frozen=True)
@@ -53,11 +53,13 @@ class Choice:
 
     draw: str
     whole: list[str]
+    is_only_pages: bool = False
 
     @classmethod
-    def of(cls, changed: Iterable[str], draw: str) -> Choice:
+    def of(cls, changed: Collection[str], draw: str) -> Choice:
         tests = {test for path in changed for test in tests_of(path)}
-        return cls(draw, sorted(test for test in tests if not is_under(test, tests - {test})))
+        whole = sorted(test for test in tests if not is_under(test, tests - {test}))
+        return cls(draw, whole, bool(changed) and all(path.endswith(".md") for path in changed))
 
     @classmethod
     def read(cls, file: Path) -> Choice:
@@ -72,7 +74,7 @@ class Choice:
 
     @property
     def turn(self) -> str:
-        return min(TURNS, key=self.lot)
+        return "none" if self.is_only_pages else min(TURNS, key=self.lot)
 
     @property
     def resting(self) -> dict[str, list[str]]:
