@@ -61,9 +61,9 @@ _MAX_CHECKPOINT_DELAY_SECONDS = 1.0
 class SessionReader(SplitReader):
     """Each reader makes one connection. The next gets again what this one has not acknowledged.
 
-    Whatever must outlast a connection is kept on the source: the client id that a checkpoint has saved, the position of
-    an earlier run that was not resumed, and the detector of takeovers (another client with our id). So is
-    `_is_session_new`, which says that the next subscription must ask for the retained messages.
+    Whatever must outlast a connection is kept on the source: the client id that a checkpoint has saved, the positions
+    of the last subscription and of an earlier run that was not resumed, and the detector of takeovers (another client
+    with our id). So is `_is_session_new`, which says that the next subscription must ask for the retained messages.
     """
 
     def __init__(self, source: MQTT[Any]) -> None:
@@ -107,7 +107,7 @@ class SessionReader(SplitReader):
         self._split = split
         self._reported_position = position
         if position is None or position["kept"] != self._is_session_kept:
-            position = self._new_position(position["count"] if position else 0)
+            position = source._subscribed_position or self._new_position(position["count"] if position else 0)
         session_seconds = ceil(source.keep_session) if self._is_session_kept else _TEMPORARY_SESSION_SECONDS
         self._connection = connect(
             source._takeovers,
@@ -123,7 +123,7 @@ class SessionReader(SplitReader):
         if not self._connection.has_session:
             self._position = position | {"topics": [], "packet": 0}  # a new session numbers its packets from 1
             source._is_session_new = True
-            if position is self._reported_position:  # we meant to continue a session
+            if position in (self._reported_position, source._subscribed_position):  # we meant to continue a session
                 self._report_lost_session()
         self._inbox = Inbox(self._connection, self._report_full)
         self._advance_subscription()
@@ -200,6 +200,7 @@ class SessionReader(SplitReader):
     def _subscribe(self) -> None:
         """Subscribe to the source's topics, and unsubscribe from others that the session has."""
         source, connection = self._source, self._connection
+        source._subscribed_position = self._position
         old_topics = self._position["topics"]
         # MQTT 3.1.1 would send the retained messages again for a topic that is subscribed to already.
         asks_for_all = connection.is_version_5 or source._is_session_new
@@ -237,8 +238,7 @@ class SessionReader(SplitReader):
         self._connection.close(ends_session=has_run_ended and not self._has_store)
         if has_run_ended:
             return
-        lost_count = sum(1 for each in inbox.waiting if not each.packet_id)
-        if lost_count:
+        if lost_count := sum(1 for each in inbox.waiting if not each.packet_id):
             count = how_many(lost_count, "message")
             sentence = f"{count} with QoS 0 had arrived and not been read when the connection ended"
             self._source.tell("source.gap", f"{self._source.name}: {sentence}", "warning")

@@ -145,6 +145,8 @@ class MQTT(MessageSource[T, MQTTServer]):
     def opened(self) -> None:
         """Begin without a connection, and watch for another client that connects with our id."""
         self._takeovers = TakeoverDetector(partial(self._warn, "source.client_id_shared"))
+        self._subscribed_position: dict[str, Any] | None = None
+        """The position at the last subscription. The engine learns of a new session only if a read succeeds."""
         super().opened()
 
     def committed(self, state: dict[str, Any]) -> None:

@@ -35,7 +35,7 @@ def do(run, verb):
 
 def wait_in(run, condition):
     """Wait for something that happens while the run works, and raise the run's failure if it has one."""
-    wait_until(condition, during=run)
+    wait_until(condition, during=run, story=lambda: "\n".join(each.message for each in run.status().events))
     run.raise_failure()
 
 

@@ -4,12 +4,14 @@ import asyncio
 import signal
 import subprocess
 import sys
+import threading
 
 import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.connectors.mqtt import connection, reader
+from streamweave_lab.connectors.mqtt.inbox import Inbox
 from streamweave_lab.state import outages
 from tests.systems.mqtt.runs import at, do, events, failure, got, reading, running, wait_in
 from tests.systems.servers.mosquitto import Mosquitto
@@ -185,6 +187,27 @@ def test_the_run_waits_for_a_broker_that_is_away_at_the_start_or_later(store, ha
             wait_in(run, lambda: is_waiting(run))
             do(run, "suspend" if has_store else "drain")
             assert run.failure is None
+
+
+@pytest.mark.parametrize("forget", [False, True])
+def test_an_outage_during_the_first_read_neither_loses_the_session_nor_hides_its_loss(monkeypatch, forget):
+    is_back, take = threading.Event(), Inbox.take
+
+    def take_after_the_outage(inbox, limit, timeout):
+        wait_until(is_back.is_set)
+        return take(inbox, limit, timeout)
+
+    monkeypatch.setattr(Inbox, "take", take_after_the_outage)
+    with Mosquitto() as broker, running(reading(broker.address, "t")) as run:
+        broker.wait_for_subscriber("t")
+        broker.restart(forget=forget)
+        broker.publish("t", [1])
+        is_back.set()
+        if forget:
+            assert "has lost the session" in failure(run)
+        else:
+            assert got(run, 1) == [1]
+            assert len(set(broker.subscribers("t"))) == 1
 
 
 def test_a_frozen_broker_counts_as_away(monkeypatch):
