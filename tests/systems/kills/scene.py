@@ -8,7 +8,7 @@ import shutil
 import signal
 import sys
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 from random import Random
@@ -153,14 +153,17 @@ class Scene:
         return bool(self._job.status()) and all(newest.get(key, -1) >= self._since for key in range(KEYS))
 
     def _until_it_works(self) -> None:
+        self._until(f"each key has a row of message {self._since} or a later one", self._works)
+
+    def _until(self, what: str, condition: Callable[[], bool]) -> None:
         def check_and_sleep(seconds: float) -> None:
             self._job.check()
             self._traffic.check()
             sleep(seconds)
 
         wait_until(
-            self._works,
-            what=f"each key has a row of message {self._since} or a later one",
+            condition,
+            what=what,
             story=lambda: f"{self._traffic.newest}, {self._job.status()}",
             seconds=PATIENCE,
             every=0.05,

@@ -42,9 +42,7 @@ def test_a_second_start_on_workers_gets_all_messages_of_a_shared_subscription(br
                 await run.started()
                 await asyncio.to_thread(broker.wait_for_subscriber, shared, turn)
                 await asyncio.to_thread(broker.publish, topic, range(10))
-                await asyncio.to_thread(
-                    until, run, lambda run=run: run.status().node("got").items_in.get("in", 0) >= 10
-                )
+                await until(run.status, lambda status: status.node("got").items_in.get("in", 0) >= 10, during=run)
             finally:
                 await run.drain()
 
