@@ -116,8 +116,6 @@ NODES = {
 @pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("kind", NODES)
 def test_a_node_follows_a_setting_as_it_would_a_column_with_its_values(kind):
-    if kind == "quantiles":
-        pytest.importorskip("datasketches")
     node = NODES[kind]("live", X * RATE)
     live, plain = Drive(node), Drive(NODES[kind]("plain", X * sw.col("rate")))
     frame = table(300)

@@ -125,7 +125,6 @@ def test_decimals_and_durations_can_be_aggregated():
 
 
 def test_quantiles_are_exact_in_a_large_window():
-    pytest.importorskip("datasketches")
     xs = Random(1).sample(range(10**6), 1500)
     assert ys(rolled(sw.quantiles("x", 0.5), [None, *xs], 1000))[::1500] == [None, statistics.median(xs[500:])]
 

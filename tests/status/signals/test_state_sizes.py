@@ -12,6 +12,7 @@ from streamweave_lab.engine.core.watchers import state_size
 from streamweave_lab.operators.contents.layouts import Layout
 from streamweave_lab.operators.contents.memory import memory_of
 from streamweave_lab.testing.loop import run_virtual
+from tests.sketches import needs_sketches
 from tests.status.signals.filled_nodes import KINDS, Own, Rows, Totals, estimated_and_real, filled, row
 
 
@@ -35,10 +36,10 @@ def test_each_node_counts_its_entries_and_says_whether_it_forgets_them(name):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", KINDS)
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=needs_sketches if "quantiles" in name else ()) for name in KINDS]
+)
 def test_the_bytes_are_what_the_process_gains(name):
-    if "quantiles" in name:
-        pytest.importorskip("datasketches")
     estimated, real = estimated_and_real(name)
     assert estimated == pytest.approx(real, rel=0.3)
 
