@@ -121,6 +121,8 @@ class OneLoop(Host):
         monitor.beat_at, monitor._culprit, self._is_blocked = self.world.now, monitor._running_now(), True
         monitor._seconds_by_suspect = {monitor._culprit: 1.0}
         wait()
+        # The watchdog has gone on checking. Otherwise the heartbeat would blame a pause of the whole process.
+        monitor._last_check = monitor._last_check._replace(at=self.world.now)
         monitor._beat()
         assert monitor._timer is not None
         monitor._timer.cancel()
