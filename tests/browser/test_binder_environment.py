@@ -82,8 +82,9 @@ class Binder(Lab):
             self._step("python", "-m", "pip", "install", "--no-deps", f"{name}=={version}")
 
     def _step(self, *command: str | Path) -> None:
-        done = subprocess.run(command, cwd=self.root, env=self._surroundings(), capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout + done.stderr
+        done = subprocess.run(command, cwd=self.root, env=self._surroundings(), capture_output=True)
+        # micromamba can print bytes that are not text when a download fails.
+        assert done.returncode == 0, (done.stdout + done.stderr).decode(errors="replace")
 
     def _command(self) -> list[str]:
         return [str(self.prefix / "bin" / "python"), *super()._command()[1:]]
