@@ -76,6 +76,8 @@ class Process:
     def send(self, number: signal.Signals) -> None:
         assert self.child is not None
         self.child.send_signal(number)
+        if number == signal.SIGSTOP:  # its threads can still answer for a moment
+            os.waitpid(self.child.pid, os.WUNTRACED)
 
     def end(self) -> int:
         """Close its stdin, wait until the process has ended with its run, and return the exit code."""

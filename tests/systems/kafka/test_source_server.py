@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import os
 import signal
 from contextlib import closing
 from threading import Timer
@@ -157,6 +158,7 @@ def test_a_broker_that_dies_while_it_is_asked_for_offsets_is_away_and_no_partiti
         key = (spread(kafka, [1, 2, 3], 1), 0)
         assert cluster.offsets([key], "latest") == {key: 3}
         kafka.process.send_signal(signal.SIGSTOP)
+        os.waitpid(kafka.process.pid, os.WUNTRACED)  # its threads can still answer for a moment
         Timer(0.5, kafka.process.kill).start()
         with pytest.raises(AwayError):
             cluster.offsets([key], "latest")
