@@ -83,7 +83,7 @@ class Binder(Lab):
 
     def _step(self, *command: str | Path) -> None:
         done = subprocess.run(command, cwd=self.root, env=self._surroundings(), capture_output=True)
-        # micromamba can print bytes that are not text when a download fails.
+        # micromamba can print bytes that are not text when it fails to extract a package.
         assert done.returncode == 0, (done.stdout + done.stderr).decode(errors="replace")
 
     def _command(self) -> list[str]:
