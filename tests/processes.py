@@ -2,6 +2,8 @@
 
 import gc
 import os
+import signal
+import subprocess
 from contextlib import suppress
 from typing import Any
 
@@ -25,6 +27,12 @@ def children() -> list[Any]:
         with suppress(psutil.NoSuchProcess):
             found += [child, *child.children(recursive=True)]
     return found
+
+
+def freeze(child: subprocess.Popen) -> None:
+    """Stop a child, and return when it stands still. After SIGSTOP alone, its threads can answer for a moment."""
+    child.send_signal(signal.SIGSTOP)
+    os.waitpid(child.pid, os.WUNTRACED)
 
 
 def fork() -> int:

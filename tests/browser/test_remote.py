@@ -52,7 +52,7 @@ def test_a_run_of_another_process_is_watched_lost_found_and_drained(lab: Lab, tm
     book.screenshot("remote-live", of=console)
 
     # It hangs: what was last heard stays, and is not shown as if it were well.
-    process.send(signal.SIGSTOP)
+    process.pause()
     console.get_by_text("No news", exact=True).wait_for(timeout=120_000)
     says("running when it was last heard of")
     says(f"No news: the process at {process.url} does not answer. It was last heard of")

@@ -16,6 +16,7 @@ from typing import Any
 
 import streamweave_lab as sw
 from streamweave_lab.http.client.remote_run import RemoteRun, attach
+from tests.processes import freeze
 
 ROOT = Path(__file__).parents[2]
 TOKEN = "a-token-of-a-test-0123456789"
@@ -76,8 +77,10 @@ class Process:
     def send(self, number: signal.Signals) -> None:
         assert self.child is not None
         self.child.send_signal(number)
-        if number == signal.SIGSTOP:  # its threads can still answer for a moment
-            os.waitpid(self.child.pid, os.WUNTRACED)
+
+    def pause(self) -> None:
+        assert self.child is not None
+        freeze(self.child)
 
     def end(self) -> int:
         """Close its stdin, wait until the process has ended with its run, and return the exit code."""

@@ -361,7 +361,7 @@ def test_a_table_and_a_chart_outlive_a_killed_process_and_go_on_with_the_next(
 @pytest.mark.long
 def test_a_frozen_process_is_given_up_when_its_status_stays_away(process: Process) -> None:
     node = process.attach()["board"]
-    process.send(signal.SIGSTOP)
+    process.pause()
     with pytest.raises(UnreachableError, match="does not answer"):
         node.to_pandas()
     process.send(signal.SIGCONT)

@@ -17,6 +17,7 @@ import httpx
 from streamweave_lab import FolderStore, SqliteStore
 from tests.http.helpers import NO_TLS
 from tests.journeys.gated_graph import TOTAL, Settings, gated
+from tests.processes import freeze
 from tests.waiting import wait_until
 
 ROOT = Path(__file__).parents[2]
@@ -73,8 +74,7 @@ class Plant:
     def pause(self) -> None:
         """Return when it stands still."""
         assert self.process is not None
-        self.process.send_signal(signal.SIGSTOP)
-        os.waitpid(self.process.pid, os.WUNTRACED)
+        freeze(self.process)
 
     def end(self, number: signal.Signals | None = None) -> int:
         """Send it a signal, wait for its end; its exit code."""

@@ -51,7 +51,7 @@ def test_one_that_hangs_is_shown_with_its_age_and_a_run_of_this_kernel_keeps_its
     shown = kernel.cell("%weave runs").text.splitlines()
     assert [line.split()[0] for line in shown[2:]] == ["ticking", f"ticking@127.0.0.1:{process.port}"]
     assert kernel.completions("%weave stop ticking@") == [f"%weave stop ticking@127.0.0.1:{process.port}"]
-    process.send(signal.SIGSTOP)
+    process.pause()
     aged = "while far.status().stale_seconds is None: await asyncio.sleep(0.05)\n%weave status ticking@127.0.0.1:"
     assert mentions(kernel.cell(f"{aged}{process.port}").text, "the saved console of a paused run")
     process.send(signal.SIGCONT)

@@ -69,7 +69,7 @@ def test_a_process_that_hangs_is_noticed_and_does_once_what_it_was_asked_meanwhi
     monkeypatch.setattr(client, "ANSWER_SECONDS", 0.5)
     monkeypatch.setattr(polling, "SILENT_SECONDS", 0.2)
     run = shared.attach()
-    shared.send(signal.SIGSTOP)
+    shared.pause()
     wait_until(lambda: stale(run.status()))
     assert mentions(run.status().reasons[0], "does not answer")
     asked = run.ask("pause")
@@ -102,7 +102,7 @@ def test_a_control_is_not_asked_a_second_time_of_another_process(
 ) -> None:
     monkeypatch.setattr(polling, "SILENT_SECONDS", 0.2)
     run = process.attach()
-    process.send(signal.SIGSTOP)
+    process.pause()
     asked = run.ask("drain")
     wait_until(lambda: stale(run.status()))
     process.kill()
@@ -148,7 +148,7 @@ def test_whoever_looks_on_is_told_often_and_others_seldom(lossy: Lossy) -> None:
 def test_a_notebooks_loop_never_waits_for_a_process_that_hangs(shared: Process) -> None:
     async def main() -> list[float]:
         run, loop = shared.attach(), asyncio.get_running_loop()
-        shared.send(signal.SIGSTOP)
+        shared.pause()
         took = []
         asked = [run.ask("plan"), run.ask("tap", pattern="*")]
         for _ in range(100):

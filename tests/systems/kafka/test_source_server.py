@@ -2,8 +2,6 @@
 
 import asyncio
 import logging
-import os
-import signal
 from contextlib import closing
 from threading import Timer
 
@@ -17,6 +15,7 @@ from streamweave_lab import connectors as c
 from streamweave_lab.connectors.kafka.clients import Clients
 from streamweave_lab.connectors.kafka.cluster import Cluster
 from streamweave_lab.errors import AwayError, RunFailedError, ServerError
+from tests.processes import freeze
 from tests.systems.kafka.reading import graph_of, read, said, spread
 from tests.systems.servers.kafka import KafkaBroker
 from tests.waiting import until
@@ -157,8 +156,7 @@ def test_a_broker_that_dies_while_it_is_asked_for_offsets_is_away_and_no_partiti
     with KafkaBroker() as kafka, closing(Cluster(Clients(c.KafkaServer(address=kafka.address)))) as cluster:
         key = (spread(kafka, [1, 2, 3], 1), 0)
         assert cluster.offsets([key], "latest") == {key: 3}
-        kafka.process.send_signal(signal.SIGSTOP)
-        os.waitpid(kafka.process.pid, os.WUNTRACED)  # its threads can still answer for a moment
+        freeze(kafka.process)
         Timer(0.5, kafka.process.kill).start()
         with pytest.raises(AwayError):
             cluster.offsets([key], "latest")
@@ -169,7 +167,7 @@ def test_a_broker_that_is_frozen_shows_and_holds_up_no_end():
     async def main(kafka):
         run = graph_of(kafka, spread(kafka, [1], 1)).start()
         await until(lambda: run["all"].items, during=run)
-        kafka.process.send_signal(signal.SIGSTOP)
+        freeze(kafka.process)
         await until(lambda: is_away(run), during=run)
         assert (await asyncio.wait_for(run.drain(), 20)).complete
 
