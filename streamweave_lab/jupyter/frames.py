@@ -1,12 +1,12 @@
 """Turn a Status into messages for the console in the browser. `feed.py` decides when to send them.
 
-All numbers of one moment are a frame: one buffer of little-endian float64, which `console/frames.ts` decodes. The
+All numbers of one moment are a frame: one buffer of little-endian float64, which `console/run/frames.ts` decodes. The
 browser computes rates and shares from the difference between two frames. So frames may be skipped, and the history of a
 run is simply its older frames.
 
 A *summary* has the facts that change slowly, such as the state. The *frontier* is the event time up to which a node has
 seen all items, a *split* is one file or partition of a source, and a *shard* is one copy of the graph on a cluster.
-The keys of all messages are those that `console/messages.ts` declares.
+The keys of all messages are those that `console/run/messages.ts` declares.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ def texts_of(incident: IncidentStatus) -> list[str]:
 
 
 def open_rows(status: Status) -> list[dict[str, Any]]:
-    """Return the open incidents as `console/messages.ts` declares them."""
+    """Return the open incidents as `console/run/messages.ts` declares them."""
     limits = {(each.cause, each.node): each.limit for each in reversed(status.findings)}
     return [_row(each, limits.get((each.cause, each.node))) for each in incidents_of(status)]
 

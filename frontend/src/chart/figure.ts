@@ -1,6 +1,6 @@
 // One Bokeh figure in the page. A new style or theme makes another, which takes over the zoom and the hidden series.
 
-import { h } from "../console/dom.js";
+import { h } from "../console/parts/dom.js";
 import type { Library, Part } from "./bokeh.js";
 import type { Marks } from "./marks.js";
 import { type Look, themed } from "./theme.js";

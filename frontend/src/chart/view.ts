@@ -1,6 +1,6 @@
 // One chart in the page: its heading, what it leaves out, and its figure.
 
-import { h, keepKeys, setStyle, setText, setVisible } from "../console/dom.js";
+import { h, keepKeys, setStyle, setText, setVisible } from "../console/parts/dom.js";
 import { type Trouble, TroubleLines } from "../sink/trouble.js";
 import type { Delivery, Library } from "./bokeh.js";
 import { type Described, Figure, type Zoom } from "./figure.js";

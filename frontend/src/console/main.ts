@@ -5,44 +5,43 @@ import "../shared/theme.css";
 import "./console.css";
 import { announce, keepReceiving, type Managed } from "../shared/comm.js";
 import { offerDrawing } from "../shared/drawing.js";
-import { adviceList } from "./advice/list.js";
-import { buttons } from "./buttons.js";
-import { chartsPanel } from "./charts.js";
-import { h, type Part } from "./dom.js";
 import { drawerPanel } from "./drawer/drawer.js";
-import { eventsPanel, isTrouble } from "./events.js";
-import { failurePanel } from "./failure.js";
-import { alarms } from "./findings.js";
-import { graphPanel } from "./graph.js";
-import { header, notice } from "./header.js";
-import { incidentList } from "./incidents/list.js";
-import { Link, type Model } from "./link.js";
-import { portsPanel } from "./ports.js";
-import { pressurePanel } from "./pressure.js";
-import { progressPanel } from "./progress.js";
-import { isBad, runsNotice, runsPanel } from "./runs.js";
-import type { Selection } from "./selection.js";
-import { serversPanel } from "./servers.js";
+import { graphPanel } from "./graph/panel.js";
+import { failedCheckpoints } from "./history/checkpoints.js";
+import { historyPanel } from "./history/panel.js";
+import { runsNotice } from "./history/runs.js";
+import { nodesPanel } from "./nodes/panel.js";
+import { portsPanel } from "./nodes/ports.js";
+import { pressurePanel } from "./nodes/pressure.js";
+import { progressPanel } from "./nodes/progress.js";
+import { serversPanel } from "./nodes/servers.js";
+import { h, type Part } from "./parts/dom.js";
+import type { Selection } from "./parts/selection.js";
+import { tabs } from "./parts/tabs.js";
+import { Choice, type Page, showView } from "./parts/view.js";
+import { alarms } from "./run/findings.js";
+import { Link, type Model } from "./run/link.js";
 import { settingsPanel } from "./settings/panel.js";
-import { shardsPanel } from "./shards.js";
-import { checkpointsPanel, failedCheckpoints } from "./signals/checkpoints.js";
-import { nodesPanel } from "./signals/nodes.js";
+import { shardsPanel } from "./shards/panel.js";
 import { showSingle } from "./singles/singles.js";
-import { timeSlider } from "./slider.js";
-import { tabs } from "./tabs.js";
-import { tiles } from "./tiles.js";
-import { Choice, type Page, showView } from "./view.js";
+import { adviceList } from "./strip/advice/list.js";
+import { buttons } from "./strip/buttons.js";
+import { failurePanel } from "./strip/failure.js";
+import { header, notice } from "./strip/header.js";
+import { incidentList } from "./strip/incidents/list.js";
+import { tiles } from "./strip/tiles.js";
+import { timelinePanel } from "./timeline/panel.js";
 
 function page(link: Link, selection: Selection, redraw: () => void): Page {
   const { store } = link;
   const controls = buttons(link, store, () => below.show("Settings"));
-  const slider = timeSlider(store);
+  const timeline = timelinePanel(link, selection);
   const head = header(store, controls.element, controls.outcome, selection);
   const news = notice(store);
   const failure = failurePanel(store, selection);
   const runs = runsNotice(store, selection);
   const figures = tiles(store, selection);
-  const found = incidentList(link, selection, (tab) => below.show(tab));
+  const found = incidentList(link, selection, (place) => below.show(place));
   const advice = adviceList(link, selection);
   const stage: Part[] = [graphPanel(store, selection), drawerPanel(link, store, selection)];
   const below = tabs(
@@ -52,44 +51,27 @@ function page(link: Link, selection: Selection, redraw: () => void): Page {
       { name: "Backpressure", make: () => pressurePanel(store, selection) },
       { name: "Progress", make: () => progressPanel(store, selection) },
       {
-        name: "Checkpoints",
-        make: () => checkpointsPanel(store, selection),
-        applies: () => Boolean(store.live.kept),
-        troubles: () => failedCheckpoints(store),
-      },
-      {
         name: "Servers",
         make: () => serversPanel(store, selection),
         applies: () => Object.keys(store.live.ends ?? {}).length > 0,
         troubles: () => alarms(store.summary).filter(({ cause }) => cause === "server away").length,
       },
-      {
-        name: "Events",
-        make: () => eventsPanel(store, selection),
-        troubles: () => store.events.filter((event) => !event.earlier && isTrouble(store, event)).length,
-      },
+      { name: "History", make: () => historyPanel(link, selection), troubles: () => failedCheckpoints(store) },
       {
         name: "Shards",
         make: () => shardsPanel(store),
         applies: () => Boolean(store.live.shards),
         troubles: () => store.live.shards?.troubles.length ?? 0,
       },
-      {
-        name: "Runs",
-        make: () => runsPanel(store, selection),
-        applies: () => store.earlier.length > 0,
-        troubles: () => store.earlier.filter(isBad).length,
-      },
-      { name: "Charts", make: () => chartsPanel(store, selection) },
       { name: "Settings", make: () => settingsPanel(link, store, selection) },
     ],
-    slider.element,
+    h("span"),
     redraw,
   );
   const root = h(
     "div",
     { class: "sw-console", role: "region", tabindex: -1, "aria-label": `console of run ${store.topology.graph}` },
-    h("div", { class: "sw-strip" }, head.element, figures.element, found.element, advice.element),
+    h("div", { class: "sw-strip" }, head.element, figures.element, timeline.element, found.element, advice.element),
     news.element,
     failure.element,
     runs.element,
@@ -97,7 +79,7 @@ function page(link: Link, selection: Selection, redraw: () => void): Page {
     h("div", { class: "sw-stage" }, ...stage.map((part) => part.element)),
     below.element,
   );
-  const parts: Part[] = [found, below, ...stage, head, controls, news, failure, runs, figures, advice, slider]; // those that measure the page come first
+  const parts: Part[] = [found, below, ...stage, head, controls, news, failure, runs, figures, advice, timeline]; // those that measure the page come first
   return { root, parts };
 }
 

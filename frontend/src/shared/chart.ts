@@ -4,11 +4,11 @@
 import "uplot/dist/uPlot.min.css";
 import "./chart.css";
 import uPlot from "uplot";
-import { button, h, type Part, setAttribute, setText, setVisible } from "../console/dom.js";
-import { clock, dated, elapsed, rate } from "../console/format.js";
-import { plain, type Words, type Writer } from "../console/names.js";
-import type { Store } from "../console/store.js";
-import type { Mark, Moment } from "../console/timeline.js";
+import { button, h, type Part, setAttribute, setText, setVisible } from "../console/parts/dom.js";
+import { clock, dated, elapsed, rate } from "../console/parts/format.js";
+import { plain, type Words, type Writer } from "../console/parts/names.js";
+import type { Mark, Moment } from "../console/run/moments.js";
+import type { Store } from "../console/run/store.js";
 import { COLOURS, coloursOf, smoothed, windowFor } from "./lines.js";
 
 export const MOST_LINES = COLOURS.length;

@@ -1,8 +1,8 @@
 // A table that can be sorted and filtered. Only the rows that can be seen are in the page.
 
 import "./table.css";
-import { h, setAttribute, setLongText, setStyle, setText, setVisible } from "../console/dom.js";
-import { count } from "../console/format.js";
+import { h, setAttribute, setLongText, setStyle, setText, setVisible } from "../console/parts/dom.js";
+import { count } from "../console/parts/format.js";
 
 const ROW = 26; // pixels, as in table.css
 const SPARE = 2; // rows beyond each end, so that scrolling shows no gap

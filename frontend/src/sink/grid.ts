@@ -1,6 +1,6 @@
 // The rows of a table. Each keeps its element, and slides to its new place when its rank changes.
 
-import { h, setAttribute, setStyle, setText } from "../console/dom.js";
+import { h, setAttribute, setStyle, setText } from "../console/parts/dom.js";
 import type { Column, Page, Query, Row } from "./query.js";
 
 const SLIDE = { duration: 350, easing: "ease-in-out" };

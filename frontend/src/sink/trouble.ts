@@ -1,6 +1,6 @@
 // What a table or a chart says about a run that has failed or has dropped items.
 
-import { h, setText, setVisible } from "../console/dom.js";
+import { h, setText, setVisible } from "../console/parts/dom.js";
 
 export interface Trouble {
   failure?: string;

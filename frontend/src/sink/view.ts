@@ -1,6 +1,6 @@
 // One table in the page, with its title and its controls.
 
-import { h, keepKeys, setAttribute, setText, setVisible } from "../console/dom.js";
+import { h, keepKeys, setAttribute, setText, setVisible } from "../console/parts/dom.js";
 import { Grid } from "./grid.js";
 import { type Answer, extent, type Page, type Query, sortedBy, turned } from "./query.js";
 import { TroubleLines } from "./trouble.js";

@@ -3,7 +3,7 @@
 import type { Library } from "../chart/bokeh.js";
 import { type Described, Figure } from "../chart/figure.js";
 import { type Look, lookOf, mixed } from "../chart/theme.js";
-import { button, type Child, h, setText, setVisible, svg } from "../console/dom.js";
+import { button, type Child, h, setText, setVisible, svg } from "../console/parts/dom.js";
 import { answerFor, count, reached, story } from "./answers.js";
 import { describe, heightOf, LABEL_SIZE, LAYERS, unitOf, type Viewport } from "./figure.js";
 import { type Canvas, DASHES, Layers, pixelOf, type State } from "./layers.js";

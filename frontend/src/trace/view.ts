@@ -2,7 +2,7 @@
 
 import type { Library } from "../chart/bokeh.js";
 import { watchLook } from "../chart/theme.js";
-import { button, h, keepKeys, setAttribute, setText, setVisible } from "../console/dom.js";
+import { button, h, keepKeys, setAttribute, setText, setVisible } from "../console/parts/dom.js";
 import { count } from "./answers.js";
 import type { Viewport } from "./figure.js";
 import { including, Panel, type Stage } from "./panel.js";

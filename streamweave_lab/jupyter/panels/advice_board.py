@@ -2,7 +2,7 @@
 
 A row begins as an *offer*: a change that the run's diagnosis suggests. Once the user has taken it, the same row shows
 its *trial*: the figure before and after. `status/advice` judges both. This module decides only how long a row stays,
-and whether a press still means what the page has shown. `console/messages.ts` declares the keys of a row.
+and whether a press still means what the page has shown. `console/run/messages.ts` declares the keys of a row.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from streamweave_lab.status.document import NodeStatus, ShardStatus, Status
 
 Row = dict[str, Any]
-"""One shard, by the names that `console/shards.ts` reads. The numbers of a node are under "node " and its name."""
+"""One shard, by the names that `console/shards/panel.ts` reads. The numbers of a node are under "node " and its name."""
 
 _CLOCK_FIELDS = frozenset({"saved", "heard", "lag"})
 """Fields that change while nothing happens: the times of the last checkpoint and of the last report, and the lag."""

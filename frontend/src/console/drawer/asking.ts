@@ -1,7 +1,7 @@
 // Asks the run a question about a node. engine/questions/ has the questions, and jupyter/panels/questions.py passes them on.
 
-import type { Link } from "../link.js";
-import type { Fields } from "../messages.js";
+import type { Link } from "../run/link.js";
+import type { Fields } from "../run/messages.js";
 
 /** What the run has found, or why it does not answer. */
 export type Reply<A> = { found: A; reason?: undefined } | { found?: undefined; reason: string };

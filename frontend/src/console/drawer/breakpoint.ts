@@ -1,7 +1,7 @@
 // The tab that sets a breakpoint. It sends the condition as data; see engine/breakpoints/comparison.py.
 
-import { button, h, type Part, setText, setVisible } from "../dom.js";
-import type { Link } from "../link.js";
+import { button, h, type Part, setText, setVisible } from "../parts/dom.js";
+import type { Link } from "../run/link.js";
 import { MOST_COLUMNS } from "./items/columns.js";
 import type { Subject } from "./subject.js";
 import type { NewsListener, Want } from "./subscription.js";

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
-import type { Content, Fields, GraphNode } from "../messages.js";
-import { plain } from "../names.js";
+import { plain } from "../parts/names.js";
+import type { Content, Fields, GraphNode } from "../run/messages.js";
 import { heldBack } from "./frontier.js";
 import { tallyText } from "./items/tab.js";
 import { topOf } from "./place.js";

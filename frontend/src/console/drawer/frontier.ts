@@ -1,8 +1,8 @@
 // How far event time has come at a node, and what holds it back.
 
-import { counted, duration, eventTime } from "../format.js";
-import { nodeOf } from "../layout.js";
-import { joined, type Words } from "../names.js";
+import { counted, duration, eventTime } from "../parts/format.js";
+import { joined, type Words } from "../parts/names.js";
+import { nodeOf } from "../run/port_names.js";
 import type { Shape } from "./subject.js";
 
 interface Times extends Record<"frontiers" | "queued" | "held", ArrayLike<number>> {

@@ -1,15 +1,15 @@
 // The tab Late: how late items come, and which lag would keep them. status/lateness/answer.py describes the answer.
 
 import "./late.css";
-import { adviceList } from "../advice/list.js";
-import { h, type Part, setStyle, setVisible } from "../dom.js";
-import { count } from "../format.js";
-import { nodeOf } from "../layout.js";
-import type { Link } from "../link.js";
-import type { AdviceRow } from "../messages.js";
-import { linkWriter, naming } from "../names.js";
-import type { Selection } from "../selection.js";
-import type { Store } from "../store.js";
+import { h, type Part, setStyle, setVisible } from "../parts/dom.js";
+import { count } from "../parts/format.js";
+import { linkWriter, naming } from "../parts/names.js";
+import type { Selection } from "../parts/selection.js";
+import type { Link } from "../run/link.js";
+import type { AdviceRow } from "../run/messages.js";
+import { nodeOf } from "../run/port_names.js";
+import type { Store } from "../run/store.js";
+import { adviceList } from "../strip/advice/list.js";
 import { asking, type Reply } from "./asking.js";
 import { ItemTable } from "./items/table.js";
 

@@ -2,14 +2,14 @@
 
 import { figureChart } from "../../shared/chart.js";
 import { barCell, Table } from "../../shared/table.js";
-import { h, type Part, setVisible } from "../dom.js";
-import { elapsed, percent } from "../format.js";
-import { sum } from "../frames.js";
-import type { Link } from "../link.js";
-import { linkWriter } from "../names.js";
-import type { Selection } from "../selection.js";
-import { linkCell, pictured } from "../signals/cells.js";
-import { HOST_CLOCKS, largest, signal } from "../signals/figures.js";
+import { linkCell, pictured } from "../parts/cells.js";
+import { h, type Part, setVisible } from "../parts/dom.js";
+import { elapsed, percent } from "../parts/format.js";
+import { linkWriter } from "../parts/names.js";
+import type { Selection } from "../parts/selection.js";
+import { HOST_CLOCKS, largest, signal } from "../run/figures.js";
+import { sum } from "../run/frames.js";
+import type { Link } from "../run/link.js";
 import { asking } from "./asking.js";
 
 /** As in status/signals/latency.py. */

@@ -3,7 +3,7 @@
 //
 // `position: sticky` cannot do this, because each output of JupyterLab is a scroll container of its own.
 
-import { setAttribute, setStyle } from "../dom.js";
+import { setAttribute, setStyle } from "../parts/dom.js";
 
 const GAP = 16; // pixels between the node and the drawer
 const TALL_NODE = 120; // pixels

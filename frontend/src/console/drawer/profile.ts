@@ -1,9 +1,9 @@
 // The tab Profile: the lines of the user's code in which a node spends its time.
 
 import "./profile.css";
-import { button, h, type Part, setAttribute, setStyle, setText } from "../dom.js";
-import { percent } from "../format.js";
-import type { Link } from "../link.js";
+import { button, h, type Part, setAttribute, setStyle, setText } from "../parts/dom.js";
+import { percent } from "../parts/format.js";
+import type { Link } from "../run/link.js";
 import { askOnce, type Reply } from "./asking.js";
 
 /** As in status/profile.py. */

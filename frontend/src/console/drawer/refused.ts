@@ -1,10 +1,10 @@
 // The tab Refused: why items were refused, by kind of error, since the run began.
 
-import { h, type Part, setText, setVisible } from "../dom.js";
-import { clock, count, counted } from "../format.js";
-import { nodeOf } from "../layout.js";
-import { joined, type Words, type Writer } from "../names.js";
-import type { Store } from "../store.js";
+import { h, type Part, setText, setVisible } from "../parts/dom.js";
+import { clock, count, counted } from "../parts/format.js";
+import { joined, type Words, type Writer } from "../parts/names.js";
+import { nodeOf } from "../run/port_names.js";
+import type { Store } from "../run/store.js";
 import type { Item } from "./items/columns.js";
 import { ItemTable } from "./items/table.js";
 import type { Subject } from "./subject.js";

@@ -1,7 +1,7 @@
 // The tab Rules of an Expect: the counts of each rule, and the latest items that broke it.
 
-import { h, type Part, setAttribute, setText, setVisible } from "../dom.js";
-import { clock, count, counted } from "../format.js";
+import { h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
+import { clock, count, counted } from "../parts/format.js";
 import type { Item } from "./items/columns.js";
 import { ItemTable } from "./items/table.js";
 import type { DrawerNews, Want } from "./subscription.js";

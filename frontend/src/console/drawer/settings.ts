@@ -1,8 +1,8 @@
 // The settings of a node. The tab Arguments has a form for those that can change, and lists the other arguments.
 // A line in the head of the drawer has the present values, and leads to their fields.
 
-import { h, type Part, setAttribute, setText, setVisible } from "../dom.js";
-import type { Link } from "../link.js";
+import { h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
+import type { Link } from "../run/link.js";
 import { fieldList, labelOf } from "../settings/fields.js";
 import { following } from "../settings/following.js";
 import { type Form, isTuned, type Setting, shown, type Value } from "../settings/form.js";

@@ -1,9 +1,9 @@
 // The tab Splits: the files or partitions of a source, their lag, and the one that holds its event time back.
 
 import { Table } from "../../shared/table.js";
-import { h, type Part, setAttribute, setLongText, setText, setVisible } from "../dom.js";
-import { bareTime, count, counted, duration, isDate } from "../format.js";
-import type { Store } from "../store.js";
+import { h, type Part, setAttribute, setLongText, setText, setVisible } from "../parts/dom.js";
+import { bareTime, count, counted, duration, isDate } from "../parts/format.js";
+import type { Store } from "../run/store.js";
 import type { DrawerNews, Lag, Split, SplitState, Splits, Want } from "./subscription.js";
 
 const STATES: Record<SplitState, [words: string, hint: string]> = {

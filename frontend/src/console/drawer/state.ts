@@ -1,9 +1,9 @@
 // The tab State: what a node holds. status/node_contents.py describes the answer.
 
 import "./state.css";
-import { button, h, type Part, setText, setVisible } from "../dom.js";
-import { counted } from "../format.js";
-import type { Link } from "../link.js";
+import { button, h, type Part, setText, setVisible } from "../parts/dom.js";
+import { counted } from "../parts/format.js";
+import type { Link } from "../run/link.js";
 import { asking, type Reply } from "./asking.js";
 
 const TYPING = 250; // milliseconds after the last key until the run is asked

@@ -1,8 +1,8 @@
 // What the drawer shows for a chosen node, port or edge.
 
-import { nodeOf } from "../layout.js";
-import type { Topology } from "../messages.js";
-import type { Selected } from "../selection.js";
+import type { Selected } from "../parts/selection.js";
+import type { Topology } from "../run/messages.js";
+import { nodeOf } from "../run/port_names.js";
 
 export type Shape = Pick<Topology, "nodes" | "edges">;
 

@@ -1,6 +1,6 @@
 // Tells the kernel what one drawer shows, and passes on its news. jupyter/panels/drawer.py is the other end.
 
-import type { Link } from "../link.js";
+import type { Link } from "../run/link.js";
 import type { Item } from "./items/columns.js";
 import type { Rule } from "./rules.js";
 

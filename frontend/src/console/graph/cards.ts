@@ -1,12 +1,12 @@
 // The card of a node, or of a folded group. That shows the node in it which needs attention most.
 
-import { setAttribute, svg } from "../dom.js";
-import { editOf, findingsAt, isAlarming } from "../findings.js";
-import { counted, percent, shortCount } from "../format.js";
-import { sum } from "../frames.js";
-import { matchText } from "../signals/figures.js";
-import type { NodeState } from "../store.js";
-import { OK_UP_TO, toneOf, workOf } from "../tones.js";
+import { setAttribute, svg } from "../parts/dom.js";
+import { counted, percent, shortCount } from "../parts/format.js";
+import { OK_UP_TO, toneOf, workOf } from "../parts/tones.js";
+import { matchText } from "../run/figures.js";
+import { editOf, findingsAt, isAlarming } from "../run/findings.js";
+import { sum } from "../run/frames.js";
+import type { NodeState } from "../run/store.js";
 import { face } from "./face.js";
 import type { Figure, Setting } from "./figure.js";
 import { contentsOf, portsAround } from "./folds.js";

@@ -1,6 +1,6 @@
 // The texts on a card: its name, and below it as much as the card has room for.
 
-import { setAttribute, setText, svg } from "../dom.js";
+import { setAttribute, setText, svg } from "../parts/dom.js";
 import type { Setting } from "./figure.js";
 import { LINE, TAG_HEIGHT } from "./layout/sizes.js";
 import { NOTE, STRONG } from "./lettering.js";

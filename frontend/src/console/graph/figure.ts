@@ -1,7 +1,7 @@
 // What the cards, ports and wires of a drawing have in common.
 
-import type { Selection } from "../selection.js";
-import type { Store } from "../store.js";
+import type { Selection } from "../parts/selection.js";
+import type { Store } from "../run/store.js";
 import type { Flow } from "./flow.js";
 import type { Group } from "./groups.js";
 import type { Box } from "./layout/blocks.js";

@@ -1,6 +1,6 @@
 // Find a node by typing a part of its name or kind.
 
-import { h, setLongText } from "../dom.js";
+import { h, setLongText } from "../parts/dom.js";
 
 type Nodes = readonly { name: string; kind: string }[];
 

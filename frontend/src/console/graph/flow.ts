@@ -1,10 +1,10 @@
 // How much flows where at the moment that is shown: rates in a running graph, and totals in one that stands still.
 
-import { count, counted, inSpan, rate } from "../format.js";
-import { nodeOf } from "../layout.js";
-import { joined, type Words } from "../names.js";
-import { speedText } from "../signals/speed.js";
-import type { Store } from "../store.js";
+import { count, counted, inSpan, rate } from "../parts/format.js";
+import { joined, type Words } from "../parts/names.js";
+import { nodeOf } from "../run/port_names.js";
+import { speedText } from "../run/speed.js";
+import type { Store } from "../run/store.js";
 import { endsOf } from "./groups.js";
 
 /** How much busier an edge must be to take the mark over. Without this the mark would jump along a chain. */

@@ -1,7 +1,7 @@
 // How groups are shown: the frame or handle of an open one, and the facts of a folded one. Keyboards fold with C.
 
-import { svg } from "../dom.js";
-import { counted } from "../format.js";
+import { svg } from "../parts/dom.js";
+import { counted } from "../parts/format.js";
 import type { Setting } from "./figure.js";
 import type { Group } from "./groups.js";
 import type { Box } from "./layout/blocks.js";

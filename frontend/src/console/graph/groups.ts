@@ -1,7 +1,7 @@
 // These groups can be folded into one card: the user's parts, parallel branches, and the plain chains of a large graph.
 // Two groups are apart, or one is inside the other.
 
-import { nodeOf, portOf } from "../layout.js";
+import { nodeOf, portOf } from "../run/port_names.js";
 import { kept } from "./layout/blocks.js";
 import { isSidePort } from "./layout/place.js";
 

@@ -1,6 +1,6 @@
 // Measure and shorten texts, which SVG does not do by itself.
 
-import { setAttribute, setText } from "../dom.js";
+import { setAttribute, setText } from "../parts/dom.js";
 import { kept } from "./layout/blocks.js";
 import { NOTE_SIZE } from "./layout/sizes.js";
 

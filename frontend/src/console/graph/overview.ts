@@ -1,6 +1,6 @@
 // The map of the whole drawing, with a frame around the part that is seen. A click or a drag moves that frame.
 
-import { h, setAttribute, svg } from "../dom.js";
+import { h, setAttribute, svg } from "../parts/dom.js";
 import type { Camera } from "./camera.js";
 import type { Placed } from "./layout/place.js";
 import { MAP_WIDTH } from "./paper.js";

@@ -1,6 +1,6 @@
 // All figures of one layout, and the way of the keyboard through them. The drawing is a single stop for Tab.
 
-import { setAttribute, setText, svg } from "../dom.js";
+import { setAttribute, setText, svg } from "../parts/dom.js";
 import type { Camera } from "./camera.js";
 import { type CardFigure, cardFigure } from "./cards.js";
 import type { Figure, Setting } from "./figure.js";

@@ -1,6 +1,6 @@
 // A drawing has a card for each node or folded group, and the wires between the cards.
 
-import { portOf } from "../layout.js";
+import { portOf } from "../run/port_names.js";
 import { endsOf, type Group, type Outline } from "./groups.js";
 import { kept, sortedBy } from "./layout/blocks.js";
 import { isSidePort, type Sketch } from "./layout/place.js";

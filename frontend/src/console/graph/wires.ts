@@ -1,10 +1,10 @@
 // Wires, which are heavier the more they carry; the tags that stand for some; and the ports at their ends.
 
-import { setAttribute, setText, svg } from "../dom.js";
-import { isAlarming } from "../findings.js";
-import { count, counted, shortCount } from "../format.js";
-import { sum } from "../frames.js";
-import { nodeOf } from "../layout.js";
+import { setAttribute, setText, svg } from "../parts/dom.js";
+import { count, counted, shortCount } from "../parts/format.js";
+import { isAlarming } from "../run/findings.js";
+import { sum } from "../run/frames.js";
+import { nodeOf } from "../run/port_names.js";
 import type { Figure, Setting } from "./figure.js";
 import { around } from "./geometry.js";
 import type { Point } from "./layout/blocks.js";

@@ -1,6 +1,6 @@
 // The inputs for each kind of setting.
 
-import { h } from "../dom.js";
+import { h } from "../parts/dom.js";
 import { type Setting, shown, type Value } from "./form.js";
 import { nearest, stopsOf } from "./stops.js";
 

@@ -1,7 +1,7 @@
 // The fields of the form, by section. Their elements stay when values change, and so do focus and caret.
 
-import { h, setAttribute, setText, setVisible } from "../dom.js";
-import type { Writer } from "../names.js";
+import { h, setAttribute, setText, setVisible } from "../parts/dom.js";
+import type { Writer } from "../parts/names.js";
 import { controlOf, isUnsetByEmptying } from "./controls.js";
 import { type Draft, isTuned, limitsText, type Setting, shown, type Value } from "./form.js";
 

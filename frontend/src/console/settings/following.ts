@@ -1,7 +1,7 @@
 // Keep the form of an editor as new as the run is. A frame asks for it again only if the configuration has changed.
 
-import type { Link } from "../link.js";
-import type { Store } from "../store.js";
+import type { Link } from "../run/link.js";
+import type { Store } from "../run/store.js";
 import { Editor } from "./editor.js";
 
 /** `show` draws the form. Its `obstacle` says why the run takes no change now; "" if it does. */

@@ -1,6 +1,6 @@
 // The versions of the settings: who asked for each, when, why, and what came of it.
 
-import { h } from "../dom.js";
+import { h } from "../parts/dom.js";
 import type { Difference, Form, Version } from "./form.js";
 
 const TROUBLE = new Set(["refused", "rolled_back", "failed"]);

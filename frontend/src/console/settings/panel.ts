@@ -1,11 +1,11 @@
 // The tab Settings: a form of the graph's Config, and of the arguments of nodes that can be tuned.
 
 import "./settings.css";
-import { h, type Part, setText, setVisible } from "../dom.js";
-import type { Link } from "../link.js";
-import { linkWriter } from "../names.js";
-import type { Selection } from "../selection.js";
-import type { Store } from "../store.js";
+import { h, type Part, setText, setVisible } from "../parts/dom.js";
+import { linkWriter } from "../parts/names.js";
+import type { Selection } from "../parts/selection.js";
+import type { Link } from "../run/link.js";
+import type { Store } from "../run/store.js";
 import { fieldList } from "./fields.js";
 import { following } from "./following.js";
 import { review } from "./review.js";

@@ -1,7 +1,7 @@
 // Next to the fields: the difference, the reason, the buttons, and how the last change went.
 
-import { h, setAttribute, setText, setVisible } from "../dom.js";
-import { capital } from "../format.js";
+import { h, setAttribute, setText, setVisible } from "../parts/dom.js";
+import { capital } from "../parts/format.js";
 import type { Editor } from "./editor.js";
 import { type Form, shown } from "./form.js";
 import { differenceLine, historyList } from "./history.js";

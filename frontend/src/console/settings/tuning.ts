@@ -1,9 +1,9 @@
 // The arguments of nodes in the tab Settings, by node. Of a large graph only some nodes are drawn, and a search finds the others.
 
-import { h, setText, setVisible } from "../dom.js";
-import { counted } from "../format.js";
-import type { GraphNode } from "../messages.js";
-import type { Writer } from "../names.js";
+import { h, setText, setVisible } from "../parts/dom.js";
+import { counted } from "../parts/format.js";
+import type { Writer } from "../parts/names.js";
+import type { GraphNode } from "../run/messages.js";
 import { fieldList } from "./fields.js";
 import { type Draft, isTuned, type Setting } from "./form.js";
 

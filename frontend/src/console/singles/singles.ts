@@ -1,22 +1,22 @@
 // Which parts of the console each single widget shows. The names are those of `_shows` in jupyter/widgets/kinds.py.
 
 import "./singles.css";
-import { buttons } from "../buttons.js";
-import { button, h, optionalLine, type Part, setVisible } from "../dom.js";
 import { drawerPanel } from "../drawer/drawer.js";
-import { failurePanel } from "../failure.js";
-import { graphPanel } from "../graph.js";
-import { header, notice } from "../header.js";
-import { incidentList } from "../incidents/list.js";
-import type { Link } from "../link.js";
-import { pressurePanel } from "../pressure.js";
-import { progressPanel } from "../progress.js";
-import type { Selection } from "../selection.js";
+import { graphPanel } from "../graph/panel.js";
+import { nodesPanel } from "../nodes/panel.js";
+import { pressurePanel } from "../nodes/pressure.js";
+import { progressPanel } from "../nodes/progress.js";
+import { button, h, optionalLine, type Part, setVisible } from "../parts/dom.js";
+import type { Selection } from "../parts/selection.js";
+import { Choice, showView } from "../parts/view.js";
+import type { Link } from "../run/link.js";
+import type { Store } from "../run/store.js";
 import { settingsPanel } from "../settings/panel.js";
-import { nodesPanel } from "../signals/nodes.js";
-import type { Store } from "../store.js";
-import { bottleneckTile, frontierTile, throughputTile } from "../tiles.js";
-import { Choice, showView } from "../view.js";
+import { buttons } from "../strip/buttons.js";
+import { failurePanel } from "../strip/failure.js";
+import { header, notice } from "../strip/header.js";
+import { incidentList } from "../strip/incidents/list.js";
+import { bottleneckTile, frontierTile, throughputTile } from "../strip/tiles.js";
 
 type Make = (store: Store, selection: Selection, link: Link) => Part[];
 

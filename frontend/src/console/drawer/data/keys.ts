@@ -1,9 +1,9 @@
 // The tab Hot keys: the keys of a node that got the most of its recent items.
 
 import "./data.css";
-import { h, type Part, setLongText, setStyle, setText } from "../../dom.js";
-import { percent } from "../../format.js";
-import type { Link } from "../../link.js";
+import { h, type Part, setLongText, setStyle, setText } from "../../parts/dom.js";
+import { percent } from "../../parts/format.js";
+import type { Link } from "../../run/link.js";
 import { asking, LOOK_PAUSES, type Reply } from "../asking.js";
 import { listOf } from "./table.js";
 

@@ -2,10 +2,10 @@
 // in the place of the table.
 
 import "./data.css";
-import { copyable } from "../../copyable.js";
-import { button, h, type Part, setAttribute, setText, setVisible } from "../../dom.js";
-import { clock, counted } from "../../format.js";
-import type { Link } from "../../link.js";
+import { copyable } from "../../parts/copyable.js";
+import { button, h, type Part, setAttribute, setText, setVisible } from "../../parts/dom.js";
+import { clock, counted } from "../../parts/format.js";
+import type { Link } from "../../run/link.js";
 import { asking, askOnce, LOOK_PAUSES, type Reply } from "../asking.js";
 import type { Cell } from "../items/columns.js";
 import { NOT_CONNECTED, portChooser } from "../items/tab.js";

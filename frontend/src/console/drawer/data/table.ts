@@ -1,7 +1,7 @@
 // The table of the tab Data. Its elements are reused, so that a new picture takes away no click and no focus.
 
-import { h, setAttribute, setLongText, setStyle, setText } from "../../dom.js";
-import type { Fields } from "../../messages.js";
+import { h, setAttribute, setLongText, setStyle, setText } from "../../parts/dom.js";
+import type { Fields } from "../../run/messages.js";
 
 /** As in jupyter/panels/data.py. */
 export interface Choice {

@@ -1,8 +1,8 @@
 // The tab Items: the latest items of one port, newest first.
 
-import { button, h, type Part, setText, setVisible } from "../../dom.js";
-import { count, counted } from "../../format.js";
-import type { Store } from "../../store.js";
+import { button, h, type Part, setText, setVisible } from "../../parts/dom.js";
+import { count, counted } from "../../parts/format.js";
+import type { Store } from "../../run/store.js";
 import type { Subject } from "../subject.js";
 import type { DrawerNews, Want } from "../subscription.js";
 import { cellsOf, type Item } from "./columns.js";

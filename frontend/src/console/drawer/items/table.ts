@@ -1,8 +1,8 @@
 // A table of items, newest first, with a column for each field. A click on a row shows the whole item below it.
 
 import "./table.css";
-import { type Child, h, setAttribute, setStyle, setText, setVisible } from "../../dom.js";
-import { bareTime, eventTime, isDate } from "../../format.js";
+import { type Child, h, setAttribute, setStyle, setText, setVisible } from "../../parts/dom.js";
+import { bareTime, eventTime, isDate } from "../../parts/format.js";
 import {
   alignedText,
   type Cell,

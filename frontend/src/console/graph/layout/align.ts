@@ -1,6 +1,6 @@
 // Move the blocks of each row sideways, so that links run straight and the drawing stays within its room.
 
-import { sum } from "../../frames.js";
+import { sum } from "../../run/frames.js";
 import { type Block, clamp, endOf, GAP, half, type Link, startOf, widthOf } from "./blocks.js";
 
 const ROUNDS = 16;

@@ -1,7 +1,7 @@
 // The pieces of a layered drawing. The work is done from top to bottom, in whole pixels.
 // Each file of this folder has a twin in graph/drawing/layout/, which draws without a browser. A test compares them.
 
-import { sum } from "../../frames.js";
+import { sum } from "../../run/frames.js";
 
 export type Point = { x: number; y: number };
 export type Size = { width: number; height: number };

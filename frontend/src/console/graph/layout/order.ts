@@ -1,6 +1,6 @@
 // Order the blocks of each row, and the pins of each card, so that few links cross (Sugiyama, Tagawa and Toda, 1981).
 
-import { sum } from "../../frames.js";
+import { sum } from "../../run/frames.js";
 import { type Block, clamp, endOf, GAP, half, type Link, sortedBy, startOf, widthOf } from "./blocks.js";
 
 const SWEEPS = 8;

@@ -1,6 +1,6 @@
 // Where cards, wires and the frames of parts lie. A part is laid out by itself, and is then one block among the others.
 
-import { sum } from "../../frames.js";
+import { sum } from "../../run/frames.js";
 import { align } from "./align.js";
 import { Block, type Box, connect, GAP, kept, type Pin, type Point, pin, type Size } from "./blocks.js";
 import { stack, TURN, UNLIMITED } from "./columns.js";

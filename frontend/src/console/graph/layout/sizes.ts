@@ -1,6 +1,6 @@
 // The sizes of cards and texts. Widths are estimated, so that a graph has the same layout with every font.
 
-import { sum } from "../../frames.js";
+import { sum } from "../../run/frames.js";
 import { clamp } from "./blocks.js";
 
 export interface Style {

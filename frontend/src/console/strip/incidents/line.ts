@@ -1,0 +1,92 @@
+// One incident: what is wrong, since when, what follows from it, and the buttons to its evidence and to mute it.
+
+import { button, h, setAttribute, setText, setVisible } from "../../parts/dom.js";
+import { about, clock, counted, dated } from "../../parts/format.js";
+import { joined, naming, type Words, type Writer } from "../../parts/names.js";
+import { icon } from "../../parts/tones.js";
+import { sentenceOf } from "../../run/findings.js";
+import type { Link } from "../../run/link.js";
+import type { Incident } from "../../run/messages.js";
+import type { Store } from "../../run/store.js";
+import { failureOf } from "../failure.js";
+import { muteControl } from "./mute.js";
+
+/** The tab is in the drawer of `node`, or without one below the graph. */
+export interface Evidence {
+  label: string;
+  tab: string;
+  node?: string;
+}
+
+/** By cause: what the button shows, and the tab of the root's drawer that has it. */
+const IN_DRAWER: Record<string, [what: string, tab: string]> = {
+  "refused items": ["the errors", "Refused"],
+  "late items": ["the late items", "Late"],
+  "broken rule": ["its rules", "Rules"],
+  "growing state": ["its state", "State"],
+  "near limit": ["its state", "State"],
+  "quiet split": ["its splits", "Splits"],
+};
+/** By cause: the tab below the graph. */
+const BELOW: Record<string, string> = {
+  "old data": "Progress",
+  "falling behind": "Progress",
+  "growing lag": "Progress",
+  "slow node": "Backpressure",
+  "slow exchange": "Backpressure",
+  "checkpoint fails": "Checkpoints",
+  "slow checkpoint": "Checkpoints",
+};
+
+function evidenceOf({ cause, limit, node }: Incident): Evidence {
+  const below = limit === "disk" ? "Checkpoints" : BELOW[cause];
+  if (below || node === null) return { label: `Show the ${(below ?? "Charts").toLowerCase()}`, tab: below ?? "Charts" };
+  const [what, tab] = limit === "files" ? ["its files", "Splits"] : (IN_DRAWER[cause] ?? ["its items", "Items"]);
+  return { label: `Show ${what}`, tab, node };
+}
+
+export function incidentLine(link: Link, write: Writer, follow: (evidence: Evidence) => void) {
+  const { store } = link;
+  let shown: Incident;
+  const [sign, said, facts, effectsTitle, effects] = [icon(), h("p"), h("p"), h("summary"), h("p")];
+  const folded = h("details", {}, effectsTitle, effects);
+  const go = button("", "show-incident", () => follow(evidenceOf(shown)));
+  const mute = muteControl(link);
+  const text = h("div", { class: "sw-incident-text" }, said, h("div", { class: "sw-soft" }, facts, folded));
+  const element = h("div", { class: "sw-incident" }, sign, text, go, mute.opener, mute.form);
+  const show = (incident: Incident) => {
+    shown = incident;
+    const { tone, node } = incident;
+    const isInPanel = tone === "failed" && failureOf(store); // the panel below has the item and the error
+    setAttribute(element, "data-tone", tone);
+    sign.setTone(tone);
+    write(said, isInPanel ? "The run has failed." : naming(sentenceOf(incident), [node]));
+    write(facts, factsOf(store, incident));
+    setText(effectsTitle, counted(incident.effects.length, "effect"));
+    const sentences = incident.effects.map((each) => naming(sentenceOf(each), [each.node]));
+    write(effects, joined(sentences, "\n"));
+    setVisible(folded, sentences.length > 0);
+    setText(go, evidenceOf(incident).label);
+    setVisible(go, incident.ended === null && tone !== "failed");
+    mute.show(incident);
+  };
+  return { element, show };
+}
+
+function factsOf(store: Store, { severity, node, began, ended, after, muted, runbook }: Incident): Words {
+  const today = dated(store.last?.wall ?? began).slice(0, 10);
+  const time = (at: number) => (dated(at).startsWith(today) ? clock(at) : dated(at));
+  const kind = severity === "change" ? "A change" : "Trouble";
+  const span = ended === null ? `since ${time(began)}` : `from ${time(began)}, for ${about(ended - began)}`;
+  const how = muted?.until ? `muted until ${time(muted.until)}` : "called normal";
+  const facts: (Words | null)[] = [
+    node === null ? `${kind} ${span}` : [`${kind} at `, { node }, ` ${span}`],
+    after && `edit at ${time(after.at)}${after.by ? ` by ${after.by}` : ""}`,
+    muted && `${how} by ${muted.by}${muted.reason && ` (${muted.reason})`}`,
+    runbook ? `runbook: ${runbook}` : null,
+  ];
+  return joined(
+    facts.filter((each) => each !== null),
+    " · ",
+  );
+}
