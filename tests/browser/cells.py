@@ -74,6 +74,8 @@ run = sw.Graph("paused", path >> sw.Count("count")).start(Settings.load("paused.
 Path("paused.toml").write_text("schema_version = 1\\nlimit = 20\\n")
 run
 """
+MODES = ("Throughput", "Backpressure", "Progress", "Latency", "State")
+LISTS = ("Incidents and edits", "All events", "Checkpoints")
 PIXELS = """texts => texts.filter(text => text.textContent).map(
     text => parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().a)"""
 SEEN = """element => {
@@ -92,12 +94,29 @@ def live(book: Notebook, cell: int = 0, timeout: float = 120_000) -> Locator:
 
 
 def open_tab(console: Locator, name: str) -> Locator:
-    """Open a tab below the graph, and return what it shows."""
-    console.locator(f".sw-tabrow [data-tab='{name}']").click()
-    sheet = console.locator(f".sw-tabs > section[aria-label='{name}']")
+    """Open a tab of the console, a mode of Nodes, or a list of History. Return what the tab shows."""
+    tab = "Nodes" if name in MODES else "History" if name in LISTS else name
+    console.locator(f".sw-tabrow [data-tab='{tab}']").first.click()
+    sheet = console.locator(f".sw-tabs > section[aria-label='{tab}']").first
     sheet.wait_for()
+    if tab != name:
+        switch_to(console, name)
     sheet.evaluate(DRAWN)
     return sheet
+
+
+def open_drawer_tab(console: Locator, name: str) -> Locator:
+    """Open a tab of the drawer, and return what it shows."""
+    drawer = console.locator(".sw-drawer")
+    drawer.locator(f".sw-tabrow [data-tab='{name}']").click()
+    drawer.evaluate(DRAWN)
+    return drawer.locator(f".sw-tabs > section[aria-label='{name}']")
+
+
+def switch_to(console: Locator, choice: str) -> None:
+    """Move a switch, such as that of the modes. The open tab stays."""
+    console.locator(f".sw-switch [data-choice='{choice}']").click()
+    console.evaluate(DRAWN)
 
 
 def choose(console: Locator, verb: str) -> None:

@@ -11,15 +11,12 @@ import { failedCheckpoints } from "./history/checkpoints.js";
 import { historyPanel } from "./history/panel.js";
 import { runsNotice } from "./history/runs.js";
 import { nodesPanel } from "./nodes/panel.js";
-import { portsPanel } from "./nodes/ports.js";
-import { pressurePanel } from "./nodes/pressure.js";
-import { progressPanel } from "./nodes/progress.js";
-import { serversPanel } from "./nodes/servers.js";
-import { h, type Part } from "./parts/dom.js";
+import { h, type Part, setVisible } from "./parts/dom.js";
 import type { Selection } from "./parts/selection.js";
+import { MODES } from "./parts/selection.js";
+import { switchOf } from "./parts/switch.js";
 import { tabs } from "./parts/tabs.js";
 import { Choice, type Page, showView } from "./parts/view.js";
-import { alarms } from "./run/findings.js";
 import { Link, type Model } from "./run/link.js";
 import { settingsPanel } from "./settings/panel.js";
 import { shardsPanel } from "./shards/panel.js";
@@ -41,33 +38,31 @@ function page(link: Link, selection: Selection, redraw: () => void): Page {
   const failure = failurePanel(store, selection);
   const runs = runsNotice(store, selection);
   const figures = tiles(store, selection);
-  const found = incidentList(link, selection, (place) => below.show(place));
+  const found = incidentList(link, selection, (place) => goTo(place));
   const advice = adviceList(link, selection);
-  const stage: Part[] = [graphPanel(store, selection), drawerPanel(link, store, selection)];
+  const modes = modeSwitch(selection);
+  const drawer = drawerPanel(link, store, selection);
   const below = tabs(
     [
+      { name: "Graph", make: () => graphPanel(store, selection) },
       { name: "Nodes", make: () => nodesPanel(store, selection) },
-      { name: "Ports", make: () => portsPanel(store, selection) },
-      { name: "Backpressure", make: () => pressurePanel(store, selection) },
-      { name: "Progress", make: () => progressPanel(store, selection) },
-      {
-        name: "Servers",
-        make: () => serversPanel(store, selection),
-        applies: () => Object.keys(store.live.ends ?? {}).length > 0,
-        troubles: () => alarms(store.summary).filter(({ cause }) => cause === "server away").length,
-      },
       { name: "History", make: () => historyPanel(link, selection), troubles: () => failedCheckpoints(store) },
+      { name: "Settings", make: () => settingsPanel(link, store, selection) },
       {
         name: "Shards",
         make: () => shardsPanel(store),
         applies: () => Boolean(store.live.shards),
         troubles: () => store.live.shards?.troubles.length ?? 0,
       },
-      { name: "Settings", make: () => settingsPanel(link, store, selection) },
     ],
-    h("span"),
+    modes.element,
     redraw,
+    selection,
   );
+  const goTo = (place: string) => {
+    selection.goTo(place);
+    below.show(selection.tab);
+  };
   const root = h(
     "div",
     { class: "sw-console", role: "region", tabindex: -1, "aria-label": `console of run ${store.topology.graph}` },
@@ -76,11 +71,26 @@ function page(link: Link, selection: Selection, redraw: () => void): Page {
     failure.element,
     runs.element,
     controls.place,
-    h("div", { class: "sw-stage" }, ...stage.map((part) => part.element)),
-    below.element,
+    h("div", { class: "sw-stage" }, below.element, drawer.element),
   );
-  const parts: Part[] = [found, below, ...stage, head, controls, news, failure, runs, figures, advice, timeline]; // those that measure the page come first
+  const parts: Part[] = [found, modes, below, drawer, head, controls, news, failure, runs, figures, advice, timeline]; // those that measure the page come first
   return { root, parts };
+}
+
+function modeSwitch(selection: Selection): Part {
+  const { element, update } = switchOf(
+    "What is shown",
+    MODES,
+    () => selection.mode,
+    (mode) => selection.set({ mode }),
+  );
+  return {
+    element,
+    update() {
+      setVisible(element, selection.tab === "Graph" || selection.tab === "Nodes");
+      update();
+    },
+  };
 }
 
 function draw(link: Link, model: Model, el: HTMLElement): () => void {

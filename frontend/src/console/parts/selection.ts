@@ -11,12 +11,17 @@ export interface Selected {
   tab?: string;
 }
 
+export const TABS = ["Graph", "Nodes", "History", "Settings", "Shards"] as const;
 export const MODES = ["Throughput", "Backpressure", "Progress", "Latency", "State"] as const;
 export type Mode = (typeof MODES)[number];
 export const LISTS = ["Incidents and edits", "All events", "Checkpoints"] as const;
 export type List = (typeof LISTS)[number];
 
+const named = <Name>(names: readonly Name[], place: string) => names.find((name) => name === place);
+
 export class Selection {
+  /** The open tab of the console. */
+  tab: (typeof TABS)[number] = "Graph";
   /** What the graph and the columns of Nodes show. */
   mode: Mode = "Throughput";
   /** What History lists. */
@@ -41,6 +46,18 @@ export class Selection {
     this.isLink = isLink;
     this.current = next;
     this.changed();
+  }
+
+  /** Move switches or open a tab, and draw that. */
+  set(positions: Partial<Pick<Selection, "tab" | "mode" | "list">>): void {
+    Object.assign(this, positions);
+    this.changed();
+  }
+
+  /** Go to a tab, to a mode of Nodes, or to a list of History. */
+  goTo(place: string): void {
+    const [tab, mode, list] = [named(TABS, place), named(MODES, place), named(LISTS, place)];
+    this.set(mode ? { tab: "Nodes", mode } : list ? { tab: "History", list } : { tab: tab ?? this.tab });
   }
 
   /** Choose it, or nothing if it is chosen already. A number is the index of a node. */

@@ -1,23 +1,30 @@
-// The tabs below the graph. A tab is made when it is first opened, and only the open one is updated.
+// The tabs of the console and of the drawer. A tab is made when it is first opened, and only the open one is updated.
 
 import "./tabs.css";
 import { h, type Part, setAttribute, setText, setVisible } from "./dom.js";
 
 export interface Tab {
   name: string;
-  make(): Part;
+  /** Its `tools` lie at the end of the row of tabs while it is open. */
+  make(): Part & { tools?: HTMLElement };
   /** False hides the tab. */
   applies?(): boolean;
   /** Shown next to the name, so that a closed tab hides no trouble. */
   troubles?(): number;
 }
 
-export function tabs(given: Tab[], beside: Element, redraw: () => void): Part & { show(name: string): void } {
+/** `state.tab` is the name of the open tab. Others may change it. */
+export function tabs(
+  given: Tab[],
+  beside: Element,
+  redraw: () => void,
+  state = { tab: given[0].name },
+): Part & { show(name: string): void } {
   const prefix = `sw-${Math.random().toString(36).slice(2)}`;
-  const parts = new Map<number, Part>();
+  const parts = new Map<number, ReturnType<Tab["make"]>>();
   let open = 0;
-  const choose = (index: number) => {
-    open = index;
+  const choose = (name: string) => {
+    state.tab = name;
     redraw();
   };
   const all = given.map((tab, i) => {
@@ -25,7 +32,7 @@ export function tabs(given: Tab[], beside: Element, redraw: () => void): Part & 
     const badge = h("span", { class: "sw-badge" });
     const handle = h(
       "button",
-      { type: "button", role: "tab", "data-tab": tab.name, "aria-controls": id, onclick: () => choose(i) },
+      { type: "button", role: "tab", "data-tab": tab.name, "aria-controls": id, onclick: () => choose(tab.name) },
       tab.name,
       badge,
     );
@@ -45,14 +52,14 @@ export function tabs(given: Tab[], beside: Element, redraw: () => void): Part & 
     { role: "tablist", "aria-label": "Details of the run", onkeydown },
     ...all.map(({ handle }) => handle),
   );
-  const element = h(
-    "div",
-    { class: "sw-tabs" },
-    h("div", { class: "sw-tabrow" }, list, beside),
-    ...all.map(({ sheet }) => sheet),
-  );
+  const row = h("div", { class: "sw-tabrow" }, list, beside);
+  const element = h("div", { class: "sw-tabs" }, row, ...all.map(({ sheet }) => sheet));
   const update = () => {
-    if (given[open].applies?.() === false) open = 0;
+    open = Math.max(
+      0,
+      given.findIndex(({ name, applies }) => name === state.tab && applies?.() !== false),
+    );
+    state.tab = given[open].name;
     for (const [i, { tab, badge, handle, sheet }] of all.entries()) {
       const troubles = tab.troubles?.() ?? 0;
       setText(badge, troubles ? String(troubles) : "");
@@ -61,10 +68,14 @@ export function tabs(given: Tab[], beside: Element, redraw: () => void): Part & 
       setAttribute(handle, "tabindex", i === open ? 0 : -1);
       setVisible(handle, tab.applies?.() ?? true);
       setVisible(sheet, i === open);
+      parts.get(i)?.tools?.toggleAttribute("hidden", i !== open);
     }
     const part = parts.get(open) ?? given[open].make();
-    if (!parts.has(open)) all[open].sheet.append(part.element);
-    parts.set(open, part);
+    if (!parts.has(open)) {
+      all[open].sheet.append(part.element);
+      if (part.tools) row.append(part.tools);
+      parts.set(open, part);
+    }
     part.update();
   };
   const close = () => {
@@ -72,10 +83,10 @@ export function tabs(given: Tab[], beside: Element, redraw: () => void): Part & 
   };
   // Open a tab from elsewhere, and bring the user there.
   const show = (name: string) => {
-    choose(given.findIndex((tab) => tab.name === name));
+    choose(name);
     update();
     all[open].handle.focus({ preventScroll: true });
-    all[open].handle.scrollIntoView({ block: "center" });
+    element.scrollIntoView({ block: "nearest" });
   };
   return { element, update, close, show };
 }
