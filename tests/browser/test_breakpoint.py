@@ -21,7 +21,7 @@ def test_a_breakpoint_from_the_drawer_shows_its_item_and_the_ways_on(lab: Lab) -
     console = book.cell(0).locator(".sw-console")
     bar, field = console.locator(".sw-breakpoint"), console.get_by_label("Field", exact=True)
     console.locator(".sw-node[data-name=parse]").click()
-    console.get_by_role("tab", name="Breakpoint").click()
+    console.get_by_role("button", name="Breakpoint", exact=True).click()
     expect(console.locator("datalist [value=price]")).to_be_attached()
     console.get_by_label("Comparison").select_option("<")
     console.get_by_label("Value", exact=True).fill("0")

@@ -72,7 +72,7 @@ def test_a_reader_sees_the_ranking_and_refused_items_and_takes_a_change_back(lab
     both_are_live()
     book.page.emulate_media(reduced_motion="reduce")  # the bars have slid; software would paint them all the time
     console.locator(".sw-node[data-name=parse]").click()
-    console.locator(".sw-drawer [data-tab=Refused]").click()
+    console.locator(".sw-drawer [data-tab=Problems]").click()
     says(console.locator(".sw-drawer"), "was cancelled")
 
     form = open_tab(console, "Settings")

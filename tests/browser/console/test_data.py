@@ -1,4 +1,4 @@
-"""The tabs Data and Hot keys in JupyterLab, on a feed that goes wrong."""
+"""The fields and hot keys of the tab Data in JupyterLab, on a feed that goes wrong."""
 
 import re
 
@@ -59,7 +59,7 @@ def test_the_tab_data_describes_lists_compares_and_writes_rules(lab):
     assert drawer.locator("b").count() == 0
 
     book.run(1)
-    open_tab("totals", "Hot keys")
+    open_tab("totals", "Data")
     expect(drawer.locator(".sw-hot-keys li").first).to_contain_text("'bot'", timeout=30_000)
     picture("keys")
     open_tab("parse", "Data")
@@ -70,15 +70,15 @@ def test_the_tab_data_describes_lists_compares_and_writes_rules(lab):
     book.shut_down()
 
 
-def test_a_console_that_is_shown_before_its_workers_have_started_has_the_tabs_rules_and_hot_keys(lab):
+def test_a_console_that_is_shown_before_its_workers_have_started_shows_rules_and_hot_keys(lab):
     checks = 'sw.Expect("checks", priced=sw.col("price") > 0)'
     cell = CELL.replace("orders >>", f"orders >> {checks} >>").replace("start()", "start(workers=2)")
     book = lab.open([cell.replace("itertools.count()", "range(10**6)"), "await run.stop()"], height=1500)
     book.run(0)
     console = live(book)
-    for node, tab, text in (("checks", "Rules", "priced"), ("totals", "Hot keys", r"shard \d")):
+    for node, tab, text in (("checks", "Problems", "priced"), ("totals", "Data", r"shard \d")):
         console.locator(f".sw-drawing [data-name='{node}']").press("Enter")
-        console.get_by_role("tab", name=tab).click()
+        console.locator(".sw-drawer").get_by_role("tab", name=tab).click()
         console.locator(".sw-drawer").get_by_text(re.compile(text)).filter(visible=True).first.wait_for()
     book.run(1)
     book.shut_down()

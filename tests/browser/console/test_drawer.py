@@ -95,9 +95,9 @@ def test_the_drawer_shows_refusals_items_steps_and_settings(lab: Lab) -> None:
     book.show(3)  # the console is out of sight
     book.run(3)
     book.show(0)
-    drawer.get_by_role("tab", name="Flow").click()
+    drawer.get_by_role("tab", name="Speed").click()
     sees("holds it back", "flow")
-    drawer.get_by_role("tab", name="Arguments").click()
+    drawer.get_by_role("tab", name="Code").click()
     sees("least_delay", "arguments")
     choose("so_far")
     drawer.get_by_role("tab", name="State").click()
@@ -109,7 +109,7 @@ def test_the_drawer_shows_refusals_items_steps_and_settings(lab: Lab) -> None:
     drawer.locator("mark", has_text="UA").first.wait_for()
     drawer.get_by_role("tab", name="State").click()
     choose("parse")
-    drawer.get_by_role("tab", name="Profile").click()
+    drawer.get_by_role("tab", name="Speed").click()
     drawer.get_by_role("button", name="Profile").click()
     sees("parse (was busy for|did too little)", "profile")
     book.page.keyboard.press("Escape")
@@ -131,6 +131,7 @@ def test_the_drawer_shows_refusals_items_steps_and_settings(lab: Lab) -> None:
     book.show(0)
     sees("The run has ended")
     choose("cancelled")
+    drawer.get_by_role("tab", name="Problems").click()
     sees("Recent items")
     assert book.problems == []
     book.shut_down()

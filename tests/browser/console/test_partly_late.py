@@ -18,7 +18,7 @@ def test_partly_late_and_unmatched_items_are_counted_and_lead_to_their_node(page
     expect(page.find(".sw-tile[data-trouble]", has_text="Refused items")).to_contain_text("2partly late")
     page.find("[data-do='why-late']").click()
     expect(page.find(".sw-drawer-head")).to_contain_text("2 partly late")
-    expect(page.find(".sw-drawer [data-tab='Late']")).to_have_attribute("aria-selected", "true")
+    expect(page.find(".sw-drawer [data-tab='Problems']")).to_have_attribute("aria-selected", "true")
     page.screenshot("partly-late")
     page.find(".sw-node[data-name='named']").click()
     expect(page.find(".sw-drawer-head")).to_contain_text("2 without a match")

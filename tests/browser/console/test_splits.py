@@ -49,7 +49,7 @@ def test_the_drawer_lists_splits_and_progress_names_the_one_that_holds_the_front
     book.screenshot("splits-progress", of=console)
 
     console.locator("[data-do='why-standstill']").click()
-    splits = console.locator(".sw-drawer section[aria-label='Splits']")
+    splits = console.locator(".sw-drawer [data-section=Splits]")
     expect(splits.locator("tbody")).to_have_count(20)
     expect(splits.locator("[data-holds]")).to_contain_text("old.log")
     expect(splits.locator("[data-holds]")).to_contain_text("2023-11-14 22:13:20")
@@ -62,7 +62,10 @@ def test_the_drawer_lists_splits_and_progress_names_the_one_that_holds_the_front
         assert findings(book.page, ".sw-console") == []
 
     console.locator(".sw-drawing [data-name='minutes']").press("Enter")
-    expect(console.locator(".sw-drawer [data-tab='Splits']")).to_be_hidden()
+    console.locator(".sw-drawer [data-tab=State]").click()
+    expect(console.locator(".sw-drawer .sw-state")).to_be_visible()
+    expect(splits).to_be_hidden()
+    console.locator(".sw-drawer [data-tab=Speed]").click()
     expect(console.locator(".sw-drawer [data-note='columns']")).to_contain_text(
         "Rows begin at the source: Lines gives only rows"
     )

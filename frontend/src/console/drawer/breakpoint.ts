@@ -1,10 +1,8 @@
-// The tab that sets a breakpoint. It sends the condition as data; see engine/breakpoints/comparison.py.
+// The form that sets a breakpoint at the port whose items are shown. It sends the condition as data; see engine/breakpoints/comparison.py.
 
 import { button, h, type Part, setText, setVisible } from "../parts/dom.js";
 import type { Link } from "../run/link.js";
-import { MOST_COLUMNS } from "./items/columns.js";
-import type { Subject } from "./subject.js";
-import type { NewsListener, Want } from "./subscription.js";
+import { type Item, MOST_COLUMNS } from "./items/columns.js";
 
 const COMPARISONS = ["==", "!=", "<", "<=", ">", ">=", "contains", "is_null", "is_not_null"];
 const ON_WORKERS =
@@ -13,19 +11,12 @@ const WAS_SET = "Set. The bar above the graph shows the item when the run pauses
 const HELP =
   "Write a nested field as user.city, and value for an item without fields. A new breakpoint replaces the old one.";
 
-export function breakpointTab(link: Link, subject: Subject, want: Want): Part {
+/** `place` is a port or an edge. The fields of `items` are suggested. */
+export function breakpointForm(link: Link, place: () => string, items: () => Item[]): Part {
   if (link.store.live.shards) return { element: h("p", {}, ON_WORKERS), update() {} };
-  const choice = (label: string, values: string[], words: (value: string) => string) =>
-    h(
-      "select",
-      { class: "sw-input", "aria-label": label },
-      ...values.map((value) => h("option", { value }, words(value))),
-    );
   const onkeydown = ({ key }: KeyboardEvent) => key === "Enter" && set();
   const known = h("datalist", { id: `sw-fields-${Math.random().toString(36).slice(2)}` });
-  const place = choice("Place", subject.kind === "edge" ? [subject.name] : subject.ports, (at) =>
-    at.replace("->", "→"),
-  );
+  const lead = h("p");
   const field = h("input", {
     class: "sw-input",
     "aria-label": "Field",
@@ -34,7 +25,11 @@ export function breakpointTab(link: Link, subject: Subject, want: Want): Part {
     maxlength: 200,
     onkeydown,
   });
-  const op = choice("Comparison", COMPARISONS, (name) => name.replaceAll("_", " "));
+  const op = h(
+    "select",
+    { class: "sw-input", "aria-label": "Comparison" },
+    ...COMPARISONS.map((value) => h("option", { value }, value.replaceAll("_", " "))),
+  );
   const value = h("input", {
     class: "sw-input",
     "aria-label": "Value",
@@ -44,7 +39,6 @@ export function breakpointTab(link: Link, subject: Subject, want: Want): Part {
   });
   const answer = h("p", { class: "sw-drawer-note", role: "status" }, HELP);
   op.onchange = () => setVisible(value, !op.value.startsWith("is_"));
-  place.onchange = () => known.replaceChildren();
   const set: () => void = () => {
     const empty = [field, value].find((input) => !input.hidden && !input.value.trim());
     if (empty) return empty.focus();
@@ -56,27 +50,23 @@ export function breakpointTab(link: Link, subject: Subject, want: Want): Part {
     link.store.goTo(null);
     link.request(
       "breakpoint",
-      { at: place.value, when },
+      { at: place(), when },
       ({ stage, reason }) =>
         stage !== "queued" && setText(answer, stage === "refused" ? `Not set: ${reason}` : WAS_SET),
     );
   };
-  const suggest: NewsListener = ({ items = [] }) => {
-    const names = new Set(items.flatMap(([, , cells]) => (cells?.length ? cells.map(([name]) => name) : ["value"])));
+  let suggestedAt = "";
+  const update = () => {
+    if (suggestedAt !== place()) known.replaceChildren();
+    suggestedAt = place();
+    setText(lead, `Pause at ${place().replace("->", "→")} when`);
+    const names = new Set(items().flatMap(([, , cells]) => (cells?.length ? cells.map(([name]) => name) : ["value"])));
     for (const { value } of known.options) names.delete(value);
     known.append(...[...names].slice(0, MOST_COLUMNS - known.options.length).map((value) => h("option", { value })));
   };
-  const row = [
-    "Pause at",
-    place,
-    "when",
-    field,
-    op,
-    value,
-    button("Set breakpoint", "breakpoint-set", set, "sw-primary"),
-  ];
+  const row = [lead, field, op, value, button("Set breakpoint", "breakpoint-set", set, "sw-primary")];
   const element = h("div", {}, h("div", { class: "sw-breakpoint-row" }, ...row), known, answer);
-  return { element, update: () => want({ port: place.value.split(" -> ")[0] }, suggest) };
+  return { element, update };
 }
 
 /** Read what was typed. Quotes make it text. So do digits that a number would lose, as in 007 or a long id. */

@@ -81,7 +81,7 @@ test("a subscription ignores news for an earlier wish, and is silent once it wan
     onContent,
     request: (_, wish = {}) => sent.push(wish),
   });
-  for (const port of ["a.out", "b.out", "b.out"]) subscription.want({ port }, onNews);
+  for (const port of ["a.out", "b.out", "b.out"]) subscription.want([[{ port }, onNews]]);
   for (const { view, turn } of sent) tell({ drawer: { [view]: { turn } } });
   expect(onNews.mock.calls).toEqual([[{ turn: 2 }]]);
   vi.advanceTimersByTime(6000);

@@ -4,37 +4,48 @@ import "./drawer.css";
 import { MOST_LINES, rateChart } from "../../shared/chart.js";
 import { watchVisibility } from "../../shared/visibility.js";
 import { endText } from "../nodes/servers.js";
-import { button, h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
+import {
+  type Attributes,
+  button,
+  h,
+  optionalLine,
+  type Part,
+  setAttribute,
+  setText,
+  setVisible,
+} from "../parts/dom.js";
 import { count, counted } from "../parts/format.js";
 import { joined, linkWriter, type Words, type Writer } from "../parts/names.js";
 import type { Selection } from "../parts/selection.js";
 import { tabs } from "../parts/tabs.js";
 import { workOf } from "../parts/tones.js";
 import { matchText, stateText } from "../run/figures.js";
-import { editOf, findingsAt, isAlarming } from "../run/findings.js";
+import { editOf, findingsAt } from "../run/findings.js";
 import type { Link } from "../run/link.js";
+import { lastOf, type Moment } from "../run/moments.js";
 import { nodeOf } from "../run/port_names.js";
 import { speedText } from "../run/speed.js";
 import type { Store } from "../run/store.js";
 import { nodeShards } from "../shards/panel.js";
-import { breakpointTab } from "./breakpoint.js";
-import { hotKeysTab } from "./data/keys.js";
-import { dataTab } from "./data/tab.js";
+import { hotKeysPart } from "./data/keys.js";
+import { fieldsPart } from "./data/tab.js";
 import { frontierText } from "./frontier.js";
-import { itemsTab, type Search } from "./items/tab.js";
-import { hasLateItems, lateTab } from "./late.js";
-import { latencyTab } from "./latency.js";
+import { endedAt, incidentsPart, openAt } from "./incidents.js";
+import { itemsPart, type Search } from "./items/tab.js";
+import { hasLateItems, latePart } from "./late.js";
+import { latencyPart } from "./latency.js";
 import { Place } from "./place.js";
-import { profileTab } from "./profile.js";
-import { refusedBy, refusedTab } from "./refused.js";
-import { rulesTab } from "./rules.js";
+import { profilePart } from "./profile.js";
+import { errorRate, refusedBy, refusedPart } from "./refused.js";
+import { rulesPart } from "./rules.js";
+import { type Section, tabOf } from "./sections.js";
 import { nodeSettings } from "./settings.js";
-import { splitsTab } from "./splits.js";
-import { stateTab } from "./state.js";
+import { splitsPart } from "./splits.js";
+import { statePart } from "./state.js";
 import { type Subject, subjectOf } from "./subject.js";
 import { Subscription, type Want } from "./subscription.js";
 
-const OF_EARLIER_RUN = "Refused and Flow show the earlier run. The other tabs show the latest one.";
+const isLive = true;
 
 export function drawerPanel(link: Link, store: Store, selection: Selection): Required<Part> {
   const subscription = new Subscription(link);
@@ -43,10 +54,8 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
   let sheet: Part | null = null;
   let opened: Selection["current"] = null;
   let opener: HTMLElement | null = null;
-  let wanted: Parameters<Want> | [] = [];
-  const want: Want = (...wish) => {
-    wanted = wish;
-  };
+  let wanted: Parameters<Want>[] = [];
+  const want: Want = (...wish) => wanted.push(wish);
   const shut = () => {
     // Without a place for the focus, the next key would reach the notebook.
     const root = element.closest<HTMLElement>(".sw-console");
@@ -67,7 +76,7 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
     onkeydown,
   });
   const place = new Place(element);
-  const subscribe = () => (seen ? subscription.want(wanted[0], wanted[1]) : subscription.want());
+  const subscribe = () => subscription.want(seen ? wanted : []);
   const update = () => {
     const { current } = selection;
     const chosen = current ? `${current.kind} ${current.name} ${store.live.started} ${store.earlierRun?.at}` : "";
@@ -136,7 +145,15 @@ function sheetOf(
   const labels = subject.ports.length ? subject.ports : [subject.name];
   const ports = store.portsOfNode[subject.node].filter((port) => labels.includes(store.ports[port].label));
   const hasSplits = () => subject.kind === "node" && Boolean(store.live.in_splits?.includes(node.name));
-  const open = (tab: string) => body.element.querySelector<HTMLElement>(`[data-tab=${tab}]`)?.click();
+  const isNode = subject.kind === "node";
+  let wantedSection = "";
+  /** `name` is that of a tab or of a section. */
+  const open = (name: string) => {
+    const tab = all.find((each) => each.name === name || each.sections.some((section) => section.name === name));
+    if (tab?.name !== name) wantedSection = name;
+    body.element.querySelector<HTMLElement>(`[data-tab=${tab?.name}]`)?.click();
+    update();
+  };
   let asked: Search | undefined;
   const takeSearch = () => {
     const search = asked;
@@ -151,91 +168,115 @@ function sheetOf(
       }
     : undefined;
   const settings = nodeSettings(link, node.name, () => open("Arguments"));
-  const body = tabs(
-    [
-      { name: "Items", make: () => itemsTab(store, subject, want, redraw, takeSearch) },
-      { name: "Data", make: () => dataTab(link, subject, reader) },
-      { name: "Refused", make: () => refusedTab(store, subject, want, write) },
-      { name: "Rules", make: () => rulesTab(node.name, want), applies: () => Boolean(node.has_rules) },
+  const incidents = (name: string, title: string, at: typeof openAt): Section => ({
+    name,
+    title,
+    make: () => incidentsPart(store, node.name, write, () => at(store, node.name)),
+    applies: () => at(store, node.name).length > 0,
+  });
+  const hasRefused = () => subject.refusers.some((name) => refusedBy(store, name));
+  const all = [
+    tabOf("Items", [{ name: "Items", make: () => itemsPart(link, subject, want, redraw, takeSearch), isLive }]),
+    tabOf("Data", [
+      { name: "Fields", title: "", make: () => fieldsPart(link, subject, reader), isLive },
+      { name: "Hot keys", make: () => hotKeysPart(link, node.name, reader), applies: () => !!node.has_keys, isLive },
+    ]),
+    tabOf(
+      "Problems",
+      [
+        incidents("Incidents", "", openAt),
+        { name: "Refused", title: "Errors", make: () => refusedPart(store, subject, want, write), applies: hasRefused },
+        { name: "Rules", make: () => rulesPart(node.name, want), applies: () => Boolean(node.has_rules), isLive },
+        {
+          name: "Late",
+          title: "Late items",
+          make: () => latePart(link, subject.node, selection),
+          applies: () => hasLateItems(store, subject.node),
+          isLive,
+        },
+        incidents("Ended", "Incidents that have ended", endedAt),
+      ],
+      `${node.name} has had no incident, error or late item.`,
+    ),
+    tabOf("State", [
+      { name: "State", make: () => statePart(link, node.name, watch), applies: () => node.role !== "source", isLive },
+      { name: "Splits", make: () => splitsPart(node.name, want), applies: hasSplits, isLive },
+    ]),
+    tabOf("Speed", [
+      { name: "Flow", make: () => flowPart(store, subject, ports, write) },
+      { name: "Latency", make: () => latencyPart(link, subject.node, selection), applies: () => node.role === "sink" },
+      { name: "Profile", make: () => profilePart(link, node.name), isLive },
       {
-        name: "Late",
-        make: () => lateTab(link, node.name, selection),
-        applies: () => hasLateItems(store, subject.node),
+        name: "By shard",
+        make: () => nodeShards(store, { node: node.name }),
+        applies: () => store.shards.size > 0,
+        isLive,
       },
-      { name: "Latency", make: () => latencyTab(link, subject.node, selection), applies: () => node.role === "sink" },
-      { name: "State", make: () => stateTab(link, node.name, watch), applies: () => node.role !== "source" },
-      { name: "Hot keys", make: () => hotKeysTab(link, node.name, reader), applies: () => node.has_keys === true },
-      { name: "Splits", make: () => splitsTab(store, node.name, want), applies: hasSplits },
-      { name: "Flow", make: () => flowTab(store, subject, ports, write) },
-      { name: "Profile", make: () => profileTab(link, node.name) },
-      { name: "Arguments", make: () => settings },
-      {
-        name: "Breakpoint",
-        make: () => breakpointTab(link, subject, want),
-        applies: () => subject.ports.length > 0 && !store.ended,
-      },
-      { name: "By shard", make: () => nodeShards(store, { node: node.name }), applies: () => store.shards.size > 0 },
-    ],
-    h("span", { hidden: true }),
-    redraw,
-  );
+    ]),
+    tabOf("Code", [{ name: "Arguments", make: () => settings, isLive }]),
+  ];
+  const body = tabs(all, h("span", { hidden: true }), redraw);
   body.element.querySelector("[role=tablist]")?.setAttribute("aria-label", `Details of ${subject.name}`);
   for (const panel of body.element.querySelectorAll("[role=tabpanel]")) panel.setAttribute("tabindex", "0");
-  const hasRefused = subject.refusalsFirst && subject.refusers.some((name) => refusedBy(store, name));
-  const isLate = subject.kind === "node" && store.tooLate(subject.node) > 0;
-  if (first === "Items" && watch)
-    watch(""); // at its input, because nothing may come out
-  else if (first) open(first);
-  else if (hasRefused) open("Refused");
-  else if (isLate) open("Late");
-  else if (subject.kind === "node" && node.has_rules) open("Rules");
-  else if (hasSplits()) open("Splits");
   const title = subject.name.replace(" -> ", " → ");
   const facts = h("p", { class: "sw-drawer-note", "data-note": "facts" });
   const heading = h("strong", { class: "sw-short", title });
-  write(heading, subject.kind === "node" ? title : joined(subject.name.split(" -> ").map(portWords), " → "));
-  const columns = h("p", { class: "sw-drawer-note", "data-note": "columns" });
-  const outside = h("p", { class: "sw-drawer-note", "data-note": "server" });
-  const found = h("p", { class: "sw-drawer-found" });
-  const edited = h("p", { class: "sw-drawer-edited" });
+  write(heading, isNode ? title : joined(subject.name.split(" -> ").map(portWords), " → "));
+  const line = (attributes: Attributes, text: () => string) => optionalLine(attributes, () => (isNode ? text() : ""));
+  const lines = [
+    line({ class: "sw-drawer-note", "data-note": "server" }, () => endText(store, subject.node)),
+    // How it sets the pace of the run. An incident says more, and is in Problems.
+    line({ class: "sw-drawer-found" }, () =>
+      openAt(store, node.name).length ? "" : findingsAt(store.summary, node.name).join(" "),
+    ),
+    line({ class: "sw-drawer-edited" }, () => editOf(store.summary, node.name)),
+  ];
   const head = h(
     "div",
     { class: "sw-drawer-head" },
     heading,
-    h("span", { class: "sw-soft sw-short" }, subject.kind === "node" ? node.kind : subject.kind),
+    h("span", { class: "sw-soft sw-short" }, isNode ? node.kind : subject.kind),
     button("Close", "close-drawer", shut),
     facts,
-    subject.kind === "node" && settings.line,
-    store.earlierRun ? h("p", { class: "sw-drawer-note" }, OF_EARLIER_RUN) : "",
-    columns,
-    outside,
-    found,
-    edited,
+    isNode && settings.line,
+    ...lines.map(({ element }) => element),
   );
   const update = () => {
     setText(facts, factsOf(store, subject, ports));
-    const notes = store.live.columns ?? {};
-    const note = subject.kind === "node" && Object.hasOwn(notes, node.name) ? notes[node.name] : "";
-    setText(columns, note);
-    setVisible(columns, note !== "");
-    const end = subject.kind === "node" ? endText(store, subject.node) : "";
-    setText(outside, end);
-    setVisible(outside, end !== "");
-    const sentences = subject.kind === "node" ? findingsAt(store.summary, node.name) : [];
-    const edit = subject.kind === "node" ? editOf(store.summary, node.name) : "";
-    setText(edited, edit);
-    setVisible(edited, edit !== "");
-    setText(found, sentences.join(" "));
-    setAttribute(found, "data-tone", isAlarming(store.summary, node.name) && "warning");
-    setVisible(found, sentences.length > 0);
+    for (const each of lines) each.update();
     settings.update();
+    setAttribute(element, "data-past", store.moment !== null);
     body.update();
+    // It is looked for in each update, because a tab is made only when it is first shown.
+    const section = wantedSection && body.element.querySelector<HTMLElement>(`[data-section="${wantedSection}"]`);
+    if (!section || !element.isConnected) return;
+    wantedSection = "";
+    section.closest("[role=tabpanel]")?.scrollTo({ top: section.offsetTop - 8 });
   };
   const close = () => {
     settings.close();
     body.close?.();
   };
-  return { element: h("div", { class: "sw-drawer-sheet" }, head, body.element), update, close };
+  const element = h("div", { class: "sw-drawer-sheet" }, head, body.element);
+  const isRefusing = subject.refusalsFirst && subject.refusers.some((name) => errorRate(store, name) > 0);
+  // At its input, because nothing may come out.
+  if (first === "Items" && watch) watch("");
+  else if (first) open(first);
+  else if (isRefusing || (isNode && hasTrouble(store, subject.node))) open("Problems");
+  else if (hasSplits()) open("State");
+  return { element, update, close };
+}
+
+/** Whether an incident is open at a node, or late items have come to it in the last minute. */
+function hasTrouble(store: Store, node: number): boolean {
+  const { name } = store.topology.nodes[node];
+  const [before] = lastOf(store.seconds, 60);
+  const getsLate = before && !store.over && store.tooLate(node) > tooLateAt(before, node, name);
+  return getsLate || openAt(store, name).length > 0;
+}
+
+function tooLateAt({ late, summary }: Moment, node: number, name: string): number {
+  return late[node] + (summary.counts?.find((each) => each.node === name && each.field === "partly_late")?.count ?? 0);
 }
 
 function portWords(port: string): Words {
@@ -278,14 +319,19 @@ function factsOf(store: Store, { kind, node, edge }: Subject, ports: number[]): 
   return facts.filter(Boolean).join(" · ") || "no items";
 }
 
-function flowTab(store: Store, { node }: Subject, ports: number[], write: Writer): Part {
+function flowPart(store: Store, { kind, name, node }: Subject, ports: number[], write: Writer): Part {
   const frontier = h("p", { class: "sw-drawer-frontier" });
   const chart = rateChart(store, ports.slice(0, MOST_LINES));
   const more =
     ports.length > MOST_LINES && h("p", { class: "sw-drawer-note" }, `The chart has the first ${MOST_LINES} ports.`);
+  const columns = optionalLine({ class: "sw-drawer-note", "data-note": "columns" }, () => {
+    const notes = store.summary.columns ?? {};
+    return kind === "node" && Object.hasOwn(notes, name) ? notes[name] : "";
+  });
   const update = () => {
     if (store.last) write(frontier, frontierText(store.topology, store.last, node, store.over));
-    chart.update();
+    for (const part of [chart, columns]) part.update();
   };
-  return { element: h("div", {}, chart.element, more, frontier), update, close: () => chart.close() };
+  const element = h("div", {}, chart.element, more, frontier, columns.element);
+  return { element, update, close: () => chart.close() };
 }

@@ -1,9 +1,9 @@
-// The tab Late: how late items come, and which lag would keep them. status/lateness/answer.py describes the answer.
+// The section Late: how late items come, and which lag would keep them. status/lateness/answer.py describes the answer.
 
 import "./late.css";
 import { h, type Part, setStyle, setVisible } from "../parts/dom.js";
-import { count } from "../parts/format.js";
-import { linkWriter, naming } from "../parts/names.js";
+import { count, counted } from "../parts/format.js";
+import { joined, linkWriter, naming } from "../parts/names.js";
 import type { Selection } from "../parts/selection.js";
 import type { Link } from "../run/link.js";
 import type { AdviceRow } from "../run/messages.js";
@@ -12,6 +12,7 @@ import type { Store } from "../run/store.js";
 import { adviceList } from "../strip/advice/list.js";
 import { asking, type Reply } from "./asking.js";
 import { ItemTable } from "./items/table.js";
+import { fate } from "./refused.js";
 
 interface Row {
   late_by: string;
@@ -64,7 +65,9 @@ function rowOf({ late_by, items, lag, keeps, is_advised }: Row, most: number): H
   );
 }
 
-export function lateTab(link: Link, node: string, selection: Selection): Part {
+export function latePart(link: Link, index: number, selection: Selection): Part {
+  const node = link.store.topology.nodes[index].name;
+  const total = h("p", { class: "sw-drawer-note" });
   const write = linkWriter(link.store, selection);
   const sentence = h("p");
   write(sentence, "Asking the run…");
@@ -76,7 +79,7 @@ export function lateTab(link: Link, node: string, selection: Selection): Part {
   const concernsNode = (row: AdviceRow) => row.node === node || Object.hasOwn(row.tuning, node);
   const isOwn = (row: AdviceRow) => row.cause === "late" && concernsNode(row);
   const advice = adviceList(link, selection, isOwn);
-  const element = h("div", { class: "sw-late" }, sentence, advice.element, table, samples);
+  const element = h("div", { class: "sw-late" }, sentence, total, advice.element, table, samples);
   const onReply = ({ found, reason }: Reply<Lateness>) => {
     const selection = getSelection();
     if (selection?.isCollapsed === false && element.contains(selection.anchorNode)) return; // somebody copies
@@ -96,6 +99,9 @@ export function lateTab(link: Link, node: string, selection: Selection): Part {
   const ask = asking(link, "lateness", element, onReply);
   const update = () => {
     ask({ node });
+    const items = link.store.last?.late[index] ?? 0;
+    const got = `${node} got ${counted(items, "late item")} in all,`;
+    write(total, items ? joined([got, fate(link.store, node, "late", items)], " ") : "");
     advice.update();
   };
   return { element, update, close: advice.close };

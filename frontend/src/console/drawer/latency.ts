@@ -1,4 +1,4 @@
-// The tab Latency of a sink: where its items spend their time, node by node.
+// The section Latency of a sink: where its items spend their time, node by node.
 
 import { figureChart } from "../../shared/chart.js";
 import { barCell, Table } from "../../shared/table.js";
@@ -22,7 +22,7 @@ interface Step {
 const MEANS = "The table has the means of the last minute. Where streams meet, it follows the slowest.";
 const secondsOf = ({ waited, stayed }: Step) => waited + stayed;
 
-export function latencyTab(link: Link, sink: number, selection: Selection): Part {
+export function latencyPart(link: Link, sink: number, selection: Selection): Part {
   const { store } = link;
   const write = linkWriter(store, selection);
   let steps: Step[] = [];

@@ -1,4 +1,4 @@
-// The tab Profile: the lines of the user's code in which a node spends its time.
+// The section Profile: the lines of the user's code in which a node spends its time.
 
 import "./profile.css";
 import { button, h, type Part, setAttribute, setStyle, setText } from "../parts/dom.js";
@@ -50,7 +50,7 @@ function rowOf(line: Line): HTMLElement {
   );
 }
 
-export function profileTab(link: Link, node: string): Part {
+export function profilePart(link: Link, node: string): Part {
   const length = h("select", { "aria-label": "Length of the profile" });
   length.append(...SECONDS.map((seconds) => h("option", { value: seconds }, `for ${seconds} s`)));
   const said = h("p", { role: "status" });

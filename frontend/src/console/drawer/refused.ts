@@ -1,20 +1,55 @@
-// The tab Refused: why items were refused, by kind of error, since the run began.
+// Why items were refused, by kind of error: how often each comes now, and how often it has come in all.
 
-import { h, type Part, setText, setVisible } from "../parts/dom.js";
-import { clock, count, counted } from "../parts/format.js";
+import { h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
+import { about, clock, count, counted, inSpan } from "../parts/format.js";
 import { joined, type Words, type Writer } from "../parts/names.js";
+import { growth, lastOf, type Moment, SECONDS_KEPT } from "../run/moments.js";
 import { nodeOf } from "../run/port_names.js";
+import { speedOf } from "../run/speed.js";
 import type { Store } from "../run/store.js";
 import type { Item } from "./items/columns.js";
 import { ItemTable } from "./items/table.js";
 import type { Subject } from "./subject.js";
 import type { DrawerNews, Refusal, Want } from "./subscription.js";
 
-export function refusedBy(store: Store, name: string): number {
-  return store.last?.errors[store.topology.nodes.findIndex((node) => node.name === name)] ?? 0;
+/** A kind is over when it has not come for so many seconds, and for three of its longest gaps. */
+const QUIET = 10;
+const RATE_SECONDS = 5;
+const SAMPLES = 120;
+
+type Counter = (moment: Moment) => number;
+
+function errorsOf(store: Store, name: string): Counter {
+  const node = store.topology.nodes.findIndex((each) => each.name === name);
+  return ({ errors }) => errors[node];
 }
 
-function fate(store: Store, name: string, port: "error" | "late", items: number): Words {
+export function refusedBy(store: Store, name: string): number {
+  return store.last ? errorsOf(store, name)(store.last) : 0;
+}
+
+function rateIn(store: Store, moments: Moment[], read: Counter): number {
+  const now = (store.last?.uptime ?? 0) + store.idle();
+  return speedOf(moments, read, growth(lastOf(moments, RATE_SECONDS), read, false), now).rate;
+}
+
+/** A node's errors a second, from the frames; NaN if too few were seen. */
+export function errorRate(store: Store, name: string): number {
+  return store.over ? 0 : rateIn(store, lastOf(store.seconds, SECONDS_KEPT), errorsOf(store, name));
+}
+
+/** Seconds from a kind's newest example, which is at most a second older than its newest error, to the moment. */
+function quietOf(store: Store, { examples = [] }: Refusal): number {
+  return (store.last?.wall ?? NaN) + store.idle() - examples[0]?.at;
+}
+
+function isPresent(store: Store, refusal: Refusal): boolean {
+  const { examples = [] } = refusal;
+  const gaps = examples.slice(1).map(({ at }, i) => examples[i].at - at);
+  return !store.over && quietOf(store, refusal) < Math.max(QUIET, 3 * Math.max(...gaps));
+}
+
+export function fate(store: Store, name: string, port: "error" | "late", items: number): Words {
   const to = store.topology.edges
     .filter(({ source }) => source === `${name}.${port}`)
     .map(({ target }) => ({ node: nodeOf(target) }));
@@ -22,21 +57,14 @@ function fate(store: Store, name: string, port: "error" | "late", items: number)
   return [`and sent ${items === 1 ? "it" : "them"} to `, ...joined(to, ", "), "."];
 }
 
-function lateSentences(store: Store, node: number): Words[] {
-  const { name } = store.topology.nodes[node];
-  const items = store.last?.late[node];
-  return items
-    ? [joined([{ node: name }, `got ${counted(items, "late item")},`, fate(store, name, "late", items)], " ")]
-    : [];
-}
-
 /** Say where an error was raised. A kernel names the file of a cell by a long number. */
 function placeText(place: string): string {
   return `at ${place}`.replace(/^at \d{6,10}\.py:/, "in a cell, line ");
 }
 
-function cardOf({ node, kind, place }: Refusal, named: boolean, write: Writer) {
-  const number = h("strong");
+function cardOf(store: Store, { node, kind, place }: Refusal, named: boolean, write: Writer) {
+  const rate = h("strong", { "data-figure": "rate" });
+  const number = h("span", { class: "sw-soft" });
   const error = h("p", { class: "sw-drawer-code" });
   const list = new ItemTable("Recent refused items");
   const trace = h("p", { class: "sw-drawer-code" });
@@ -48,16 +76,15 @@ function cardOf({ node, kind, place }: Refusal, named: boolean, write: Writer) {
   const element = h(
     "li",
     {},
-    h("div", { class: "sw-row" }, number, h("strong", {}, kind), where),
+    h("div", { class: "sw-row" }, h("strong", {}, kind), where, rate, number),
     error,
     item,
-    items,
-    traceback,
+    h("div", { class: "sw-drawer-folds" }, items, traceback),
   );
   const known: Refusal = { node, kind, place };
   const take = (news: Refusal) => {
     Object.assign(known, news);
-    setText(number, `${count(known.count ?? 0)} ×`);
+    setText(number, `${count(known.count ?? 0)} in all`);
     setText(trace, known.traceback ?? "");
     setVisible(traceback, Boolean(known.traceback));
     const { examples = [] } = known;
@@ -86,42 +113,74 @@ function cardOf({ node, kind, place }: Refusal, named: boolean, write: Writer) {
     );
     list.show(rows);
   });
-  return { element, known, take };
+  // The frames count only all errors of a node together, so the count of a kind is noted while it is shown.
+  const samples: (Moment & { count: number })[] = [];
+  const showRate = (comes: boolean, isAlone: boolean) => {
+    const { last } = store;
+    if (last && store.moment === null && last.uptime >= (samples.at(-1)?.uptime ?? -1) + 1) {
+      samples.push({ ...last, count: known.count ?? 0 });
+      samples.splice(0, samples.length - SAMPLES);
+    }
+    const whole = comes ? errorRate(store, node) : 0;
+    const own = isAlone
+      ? whole
+      : store.moment === null && rateIn(store, samples, (each) => (each as (typeof samples)[0]).count);
+    const quiet = quietOf(store, known);
+    let said = quiet >= 0 && !store.over ? `last ${about(quiet)} ago` : "";
+    if (comes && own) said = inSpan(own).join("/");
+    else if (whole) said = `part of ${inSpan(whole).join("/")}`;
+    setText(rate, said);
+    setAttribute(element, "data-over", !comes);
+  };
+  return { element, known, take, showRate };
 }
 
-export function refusedTab(store: Store, { refusers, node }: Subject, want: Want, write: Writer): Part {
+export function refusedPart(store: Store, { refusers }: Subject, want: Want, write: Writer): Part {
   const cards = new Map<string, ReturnType<typeof cardOf>>();
-  const note = h("p");
+  const note = h("p", { class: "sw-drawer-note" });
   const list = h("ul", { class: "sw-drawer-kinds" });
   let missing = "";
-  const say = () => {
+  let kept: Refusal[] | null = null;
+  const draw = () => {
+    const all = [...cards.values()];
+    const present = all.filter(({ known }) => isPresent(store, known));
+    for (const card of all) {
+      const others = present.filter((each) => each !== card && each.known.node === card.known.node);
+      card.showRate(present.includes(card), others.length === 0);
+    }
+    // Cards keep their places while somebody reads them.
+    const isRead = list.matches(":hover, :focus-within") && list.children.length === all.length;
+    for (const [i, { element }] of isRead ? [] : [...new Set([...present, ...all])].entries()) {
+      if (list.children[i] !== element) list.insertBefore(element, list.children[i] ?? null);
+    }
     const sentences: Words[] = refusers.flatMap((name) => {
-      const own = [...cards.values()].filter(({ known }) => known.node === name);
+      const own = all.filter(({ known }) => known.node === name);
       const items = own.reduce((sum, { known }) => sum + (known.count ?? 0), 0) || refusedBy(store, name);
-      return items
-        ? [joined([{ node: name }, `refused ${counted(items, "item")},`, fate(store, name, "error", items)], " ")]
-        : [];
+      const refused = `refused ${counted(items, "item")} in all,`;
+      return items ? [joined([{ node: name }, refused, fate(store, name, "error", items)], " ")] : [];
     });
-    if (sentences.length && !cards.size && missing) sentences.push(missing);
-    sentences.push(...lateSentences(store, node));
-    write(note, sentences.length ? joined(sentences, " ") : "No item was refused here.");
+    if (!cards.size && missing) sentences.push(missing);
+    if (store.moment !== null && !kept) sentences.push("The kinds are those of the present.");
+    write(note, joined(sentences, " "));
   };
   const onNews = (news: DrawerNews) => {
     missing = `The run does not say why${news.problem ? `: ${news.problem}` : ""}.`;
     for (const each of news.refusals ?? []) {
       const key = `${each.node} ${each.kind} ${each.place}`;
-      const card = cards.get(key) ?? cardOf(each, refusers.length > 2, write);
-      if (!cards.has(key)) list.append(card.element); // cards keep their places while somebody reads them
-      cards.set(key, card);
-      card.take(each);
+      if (!cards.has(key)) cards.set(key, cardOf(store, each, refusers.length > 2, write));
+      cards.get(key)?.take(each);
     }
-    say();
+    draw();
   };
   const update = () => {
-    const { earlierRun } = store;
-    if (earlierRun) onNews({ refusals: earlierRun.refusals.filter((each) => refusers.includes(each.node)) });
-    else want({ refusers }, onNews);
-    say();
+    if (kept !== store.keptRefusals) {
+      kept = store.keptRefusals;
+      cards.clear();
+      list.replaceChildren();
+      if (kept) onNews({ refusals: kept.filter((each) => refusers.includes(each.node)) });
+    }
+    if (!kept) want({ refusers }, onNews);
+    draw();
   };
-  return { element: h("div", {}, note, list), update };
+  return { element: h("div", {}, list, note), update };
 }

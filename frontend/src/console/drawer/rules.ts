@@ -1,4 +1,4 @@
-// The tab Rules of an Expect: the counts of each rule, and the latest items that broke it.
+// The section Rules of an Expect: the counts of each rule, and the latest items that broke it.
 
 import { h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
 import { clock, count, counted } from "../parts/format.js";
@@ -25,9 +25,9 @@ function shareOf({ recent_share, broken, checked }: Rule): number {
 function countsText(rule: Rule): string {
   if (!rule.checked) return "no items yet";
   const percent = Math.floor((shareOf(rule) + ROUNDING) * 10_000) / 100;
-  const held = `held for ${percent}%${rule.recent_share === null ? "" : " lately"}`;
+  const held = `held for ${percent}%${rule.recent_share === null ? " in all" : " lately"}`;
   const needs = `needs ${Number((rule.at_least * 100).toPrecision(10))}%`;
-  return `${held}, ${needs} · ${count(rule.broken)} of ${counted(rule.checked, "item")} broke it`;
+  return `${held}, ${needs} · ${count(rule.broken)} of ${counted(rule.checked, "item")} broke it in all`;
 }
 
 function rowOf({ at, item, reason }: Rule["examples"][number]): Item {
@@ -36,8 +36,8 @@ function rowOf({ at, item, reason }: Rule["examples"][number]): Item {
     null,
     [
       ["seen at", clock(at), false],
+      ["why", reason, false], // before the item, which is often too wide to show the field that matters
       ["item", item, false],
-      ["why", reason, false],
     ],
   ];
 }
@@ -59,7 +59,7 @@ function cardOf(name: string, list: Element): (rule: Rule) => void {
   };
 }
 
-export function rulesTab(node: string, want: Want): Part {
+export function rulesPart(node: string, want: Want): Part {
   const cards = new Map<string, ReturnType<typeof cardOf>>();
   const note = h("p", { class: "sw-drawer-note" });
   const list = h("ul", { class: "sw-drawer-kinds" });

@@ -1,9 +1,8 @@
-// The tab Splits: the files or partitions of a source, their lag, and the one that holds its event time back.
+// The section Splits: the files or partitions of a source, their lag, and the one that holds its event time back.
 
 import { Table } from "../../shared/table.js";
 import { h, type Part, setAttribute, setLongText, setText, setVisible } from "../parts/dom.js";
 import { bareTime, count, counted, duration, isDate } from "../parts/format.js";
-import type { Store } from "../run/store.js";
 import type { DrawerNews, Lag, Split, SplitState, Splits, Want } from "./subscription.js";
 
 const STATES: Record<SplitState, [words: string, hint: string]> = {
@@ -74,7 +73,7 @@ function lagTable(source: string): Table<Lag> {
   });
 }
 
-export function splitsTab(store: Store, source: string, want: Want): Part {
+export function splitsPart(source: string, want: Want): Part {
   const head = (title: string, hint?: string) => h("th", { scope: "col", title: hint }, title);
   const time = head("Watermark", "it promises no item before this event time");
   const heads = [head("State"), head("Items", "sent so far"), time, head("Backlog", "items that wait outside")];
@@ -83,13 +82,11 @@ export function splitsTab(store: Store, source: string, want: Want): Part {
     { "aria-label": `Splits of ${source}`, hidden: true },
     h("thead", {}, h("tr", {}, ...heads)),
   );
-  const note = h("p", { class: "sw-drawer-note" });
+  const note = h("p", { class: "sw-drawer-note" }, "Asking the run…");
   const rest = h("p", { class: "sw-drawer-note" });
   const rows: ReturnType<typeof rowOf>[] = [];
   const below = h("div", {});
   let every: Table<Lag> | undefined;
-  let said = "Asking the run…";
-  const say = () => setText(note, store.moment === null ? said : `${said} Splits are shown as they are now.`);
   const onNews = ({ splits, lags, problem }: DrawerNews) => {
     if (lags) {
       every ??= lagTable(source);
@@ -97,11 +94,11 @@ export function splitsTab(store: Store, source: string, want: Want): Part {
       setVisible(below, lags.length > 0);
       every.update(lags);
     }
-    if (problem) said = `The splits are not known: ${problem}.`;
+    if (problem) setText(note, `The splits are not known: ${problem}.`);
     if (splits) {
       const { counts, listed } = splits;
       const all = Object.values(counts).reduce((sum, n) => sum + n, 0);
-      said = all ? `${source} has ${counted(all, "split")}.` : `${source} has no splits yet.`;
+      setText(note, all ? `${source} has ${counted(all, "split")}.` : `${source} has no splits yet.`);
       while (rows.length < listed.length) rows.push(rowOf());
       for (const { element } of rows.splice(listed.length)) element.remove();
       for (const [i, { element, update }] of rows.entries()) {
@@ -112,11 +109,7 @@ export function splitsTab(store: Store, source: string, want: Want): Part {
       setVisible(table, listed.length > 0);
       setText(rest, restText(splits));
     }
-    say();
   };
-  const update = () => {
-    want({ splits: source }, onNews);
-    say();
-  };
+  const update = () => want({ splits: source }, onNews);
   return { element: h("div", {}, h("div", { class: "sw-splits" }, note, table, rest), below), update };
 }

@@ -1,4 +1,4 @@
-// The tab State: what a node holds. status/node_contents.py describes the answer.
+// The section State: what a node holds. status/node_contents.py describes the answer.
 
 import "./state.css";
 import { button, h, type Part, setText, setVisible } from "../parts/dom.js";
@@ -69,7 +69,7 @@ function rowOf({ key, values, timers, has_more, bytes, shard }: KeyContents, wat
   );
 }
 
-export function stateTab(link: Link, node: string, watch?: Watch): Part {
+export function statePart(link: Link, node: string, watch?: Watch): Part {
   let key = "";
   let drawn = "";
   let typing: ReturnType<typeof setTimeout> | undefined;

@@ -59,14 +59,14 @@ export interface DrawerNews {
 }
 
 export type NewsListener = (news: DrawerNews) => void;
-/** The open tab calls this in each update. */
+/** Each section of the open tab may call this in each update. */
 export type Want = (wish: Wish, onNews: NewsListener) => void;
 
 export class Subscription {
   readonly view = Math.random().toString(36).slice(2);
   private readonly stopListening: () => void;
   private wish: Wish = {};
-  private onNews?: NewsListener;
+  private listeners: NewsListener[] = [];
   private turn = 0;
   private renewal?: ReturnType<typeof setInterval>;
 
@@ -74,14 +74,18 @@ export class Subscription {
     this.stopListening = link.onContent((content) => this.receive(content.drawer?.[this.view]));
   }
 
-  /** Without arguments, the drawer wants nothing. */
-  want(wish: Wish = {}, onNews?: NewsListener): void {
-    if (onNews === this.onNews && JSON.stringify(wish) === JSON.stringify(this.wish)) return;
+  /** Ask for all that the sections wish, in place of what was asked for before. */
+  want(wishes: Parameters<Want>[] = []): void {
+    const wish: Wish = Object.assign({}, ...wishes.map(([each]) => each));
+    const listeners = wishes.map(([, each]) => each);
+    const hasSame =
+      listeners.length === this.listeners.length && listeners.every((each, i) => each === this.listeners[i]);
+    if (hasSame && JSON.stringify(wish) === JSON.stringify(this.wish)) return;
     this.wish = wish;
-    this.onNews = onNews;
+    this.listeners = listeners;
     this.turn += 1;
     clearInterval(this.renewal);
-    if (onNews) this.renewal = setInterval(() => this.link.store.ended || this.send(), RENEW);
+    if (listeners.length) this.renewal = setInterval(() => this.link.store.ended || this.send(), RENEW);
     this.send();
   }
 
@@ -98,6 +102,6 @@ export class Subscription {
   }
 
   private receive(news?: DrawerNews): void {
-    if (news?.turn === this.turn) this.onNews?.(news);
+    if (news?.turn === this.turn) for (const listener of this.listeners) listener(news);
   }
 }

@@ -1,4 +1,4 @@
-// The tab Hot keys: the keys of a node that got the most of its recent items.
+// The section Hot keys: the keys of a node that got the most of its recent items.
 
 import "./data.css";
 import { h, type Part, setLongText, setStyle, setText } from "../../parts/dom.js";
@@ -26,7 +26,7 @@ function keyRow() {
   return { element: h("li", {}, key, share, bar, shard), show };
 }
 
-export function hotKeysTab(link: Link, node: string, reader: string): Part {
+export function hotKeysPart(link: Link, node: string, reader: string): Part {
   const note = h("p", { class: "sw-drawer-note" }, "Looking…");
   const list = listOf(h("ol", { class: "sw-drawer-list", "aria-label": `Hot keys of ${node}` }), keyRow);
   const element = h("div", { class: "sw-hot-keys" }, note, list.element);

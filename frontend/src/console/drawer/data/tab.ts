@@ -1,4 +1,4 @@
-// The tab Data: a row for each field of a port's recent items. A click on a value, or on Copy as Expect, shows a detail
+// The section Fields: a row for each field of a port's recent items. A click on a value, or on Copy as Expect, shows a detail
 // in the place of the table.
 
 import "./data.css";
@@ -37,7 +37,7 @@ function examplesText({ found, reason }: Reply<Examples>): string {
   return `${counted(found.passed, "such item")} seen${some}.`;
 }
 
-export function dataTab(link: Link, subject: Subject, reader: string): Part {
+export function fieldsPart(link: Link, subject: Subject, reader: string): Part {
   if (!subject.ports.length) return { element: h("p", {}, NOT_CONNECTED), update() {} };
   let picture: Picture | undefined;
   /** A change makes the tab ask at once. */

@@ -1,8 +1,9 @@
 // The tab Items: the latest items of one port, newest first.
 
-import { button, h, type Part, setText, setVisible } from "../../parts/dom.js";
+import { button, h, type Part, setAttribute, setText, setVisible } from "../../parts/dom.js";
 import { count, counted } from "../../parts/format.js";
-import type { Store } from "../../run/store.js";
+import type { Link } from "../../run/link.js";
+import { breakpointForm } from "../breakpoint.js";
 import type { Subject } from "../subject.js";
 import type { DrawerNews, Want } from "../subscription.js";
 import { cellsOf, type Item } from "./columns.js";
@@ -40,8 +41,8 @@ export interface Search {
 }
 
 /** `takeSearch` returns, once, what another tab wants to have shown here. */
-export function itemsTab(
-  store: Store,
+export function itemsPart(
+  link: Link,
   subject: Subject,
   want: Want,
   redraw: () => void,
@@ -50,6 +51,7 @@ export function itemsTab(
   if (!subject.ports.length) {
     return { element: h("p", {}, NOT_CONNECTED), update() {} };
   }
+  const { store } = link;
   let rows: Item[] = [];
   let tally: Tally = { passed: 0, skipped: 0, found: 0 };
   let text = "";
@@ -91,6 +93,16 @@ export function itemsTab(
     oninput,
   });
   const pause = button("Pause list", "hold-items", () => hold(!held));
+  const breakpoint = breakpointForm(
+    link,
+    () => (subject.kind === "edge" ? subject.name : port.value),
+    () => rows,
+  );
+  let wantsBreakpoint = false;
+  const unfold = button("Breakpoint", "breakpoint-form", () => {
+    wantsBreakpoint = !wantsBreakpoint;
+    redraw();
+  });
   const note = h("p", { class: "sw-drawer-note" });
   const table = new ItemTable("Latest items, newest first", () => store.live.state === "running" && hold(true));
 
@@ -121,8 +133,7 @@ export function itemsTab(
         : "The run has ended, and items are seen only while they pass.";
     if (held) return "The list is paused; the run is not affected.";
     if (problem) return `Items cannot be read: ${problem}`;
-    if (tally.passed)
-      return tallyText(tally, text !== "") + (store.moment === null ? "" : " The list shows the present.");
+    if (tally.passed) return tallyText(tally, text !== "");
     return store.live.state === "paused"
       ? "The run is paused. Step lets in the next item."
       : "Waiting for the next item…";
@@ -137,13 +148,17 @@ export function itemsTab(
     }
     if (!held) want({ port: port.value, text }, onNews);
     setText(pause, held ? "Go live" : "Pause list");
-    setVisible(pause, !store.ended);
+    for (const each of [pause, unfold]) setVisible(each, !store.ended);
+    setAttribute(unfold, "aria-expanded", String(wantsBreakpoint));
+    setVisible(breakpoint.element, wantsBreakpoint && !store.ended);
+    if (wantsBreakpoint) breakpoint.update();
     setText(note, said());
   };
   const element = h(
     "div",
     { class: "sw-drawer-items" },
-    h("div", { class: "sw-row" }, port, filter, pause, note),
+    h("div", { class: "sw-row" }, port, filter, pause, unfold, note),
+    breakpoint.element,
     table.element,
   );
   return { element, update, close: () => clearTimeout(typing) };
