@@ -76,8 +76,8 @@ export function sparkline(store: Store, label: string) {
     element,
     showRate: (ports: number[]) => draw(String(ports), (moments) => courseOfRate(store, ports, moments)),
     /** `subject` must change when `read` is about something else. */
-    show: (read: (moment: Moment) => number, subject = "") =>
-      draw(subject, (moments) => moments.map((moment) => [moment.uptime, read(moment)])),
+    show: (read: (moment: Moment, before?: Moment) => number, subject = "") =>
+      draw(subject, (moments) => moments.map((moment, i) => [moment.uptime, read(moment, moments[i - 1])])),
   };
 }
 

@@ -11,6 +11,7 @@ import type { GraphNode, Summary } from "../run/messages.js";
 import { nodesOfEdge } from "../run/port_names.js";
 import { SILENT, type Store } from "../run/store.js";
 import { failureOf } from "./failure.js";
+import { holdWhileDragging } from "./steady.js";
 
 const HOSTS: Record<string, string> = {
   loop: "on the kernel's loop",
@@ -41,16 +42,17 @@ export function header(store: Store, buttons: Element, outcome: Element, selecti
       pill,
       h("h2", {}, store.topology.graph),
       past,
+      facts,
       outcome, // here its length cannot move the buttons
     ),
     buttons,
-    facts,
     reasons,
     waits,
     unordered,
     rows,
   );
   const update = () => {
+    holdWhileDragging(store, element);
     const { tone, word } = healthOf(store);
     setAttribute(pill, "data-tone", tone);
     stateIcon.setTone(tone);

@@ -1,12 +1,12 @@
 // The figures of the strip that say how slow, how old and how full the run is.
 
-import { button, h, type Part, setAttribute, setVisible } from "../parts/dom.js";
-import { about, apart, bytes, duration, elapsed, isDate } from "../parts/format.js";
-import { linkWriter } from "../parts/names.js";
+import { button, h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
+import { about, apart, bareTime, bytes, duration, elapsed, eventTime, isDate } from "../parts/format.js";
+import { joined, linkWriter, type Words } from "../parts/names.js";
 import type { Selection } from "../parts/selection.js";
 import { sparkline } from "../parts/sparkline.js";
 import { ageAt, agesOf, HOST_CLOCKS, largest, oldestAge, signal, stateBytes } from "../run/figures.js";
-import { alarms, isAlarming } from "../run/findings.js";
+import { alarms, causeOf, endOf, isAlarming } from "../run/findings.js";
 import type { Store } from "../run/store.js";
 import { tile } from "./tile.js";
 
@@ -19,45 +19,69 @@ export function latencyTile(store: Store, selection: Selection): Part {
     const { name } = store.topology.nodes[largest(store.last?.signals.sinkP99)];
     selection.select({ kind: "node", name, tab: "Latency" });
   });
-  const { element, label, set } = tile("Latency, p99", [spark.element]);
+  const { element, label, unit, set } = tile("Latency, p99", [spark.element]);
   label.after(why);
   if (store.topology.host === "cluster")
-    spark.element.parentElement?.before(h("div", { class: "sw-unit", title: HOST_CLOCKS }, "by the hosts' clocks"));
+    unit.after(h("span", { class: "sw-unit", title: HOST_CLOCKS }, "by the hosts' clocks"));
   const update = () => {
     const { median = NaN, p99 = NaN } = store.last?.signals ?? {};
     setVisible(why, p99 > 0);
-    set(...apart(elapsed(p99)), p99 >= 0 ? `median ${elapsed(median)}` : "none measured", LATENCY);
+    set(...apart(elapsed(p99)), p99 >= 0 ? `median ${elapsed(median)}` : "not measured", LATENCY);
     spark.show(({ signals }) => signals.p99);
   };
   return { element, update };
 }
 
-export function ageTile(store: Store, selection: Selection): Part {
+export function frontierTile(store: Store, selection: Selection): Part {
+  const why = button("Why?", "why-standstill", () => {
+    const { standstill } = store.summary;
+    if (standstill) selection.select({ kind: "node", name: standstill.source });
+  });
   const spark = sparkline(store, "data age");
-  const { element, set } = tile("Data age", [spark.element], linkWriter(store, selection));
+  const { element, label, unit, set } = tile("Frontier", [spark.element], linkWriter(store, selection));
+  label.after(why, unit); // the day has no room beside the time
   const update = () => {
-    setAttribute(element, "data-found", isAlarming(store.summary, null, "old data", "falling behind"));
+    const { last, summary } = store;
+    const { frontier = NaN, newest = NaN } = last ?? {};
+    const { standstill } = summary;
+    const [day, time] = isDate(frontier) ? bareTime(frontier).split(" ") : ["", bareTime(frontier)];
+    const isOld = isAlarming(summary, null, "old data", "falling behind");
+    setText(label, isDate(newest) ? "Frontier, UTC" : "Frontier");
+    setVisible(why, Boolean(standstill));
+    setAttribute(why, "title", standstill?.sentence);
+    setAttribute(element, "data-found", isOld || (standstill && isAlarming(summary, standstill.source)));
     spark.show(oldestAge);
-    const sink = store.last ? largest(agesOf(store.last)) : -1;
-    if (sink < 0) return set("–", "", whyNoAge(store));
-    const { name } = store.topology.nodes[sink];
-    const age = ageAt(store, sink);
-    const [figure, unit] = apart(elapsed(age));
-    const grows = signal(store, "ageGrowth", sink) > 0;
-    set(
-      figure,
-      grows ? `${unit}, growing` : unit,
-      ["at ", { node: name }],
-      `The newest complete results at ${name} are ${duration(age)} old.`,
-    );
+    const [age, ageInFull] = ageOf(store);
+    const lag = lagText(store, frontier, newest);
+    const notes = [age || (standstill ? "" : lag), holderOf(store, newest > frontier)].filter(Boolean);
+    const complete = Number.isNaN(frontier) ? "" : `Complete up to ${eventTime(frontier)}; ${lag}.`;
+    set(time, day, joined(notes, " · "), `${standstill?.sentence ?? complete} ${ageInFull}`.trim());
   };
   return { element, update };
 }
 
-function whyNoAge({ last, over }: Store): string {
-  if (!last || Number.isNaN(last.newest)) return "no event time";
-  if (!isDate(last.newest)) return "times are not dates";
-  return over ? "the run has ended" : "not known yet";
+/** The data age of the sink that has the oldest: in short, and as a sentence. */
+function ageOf(store: Store): [short: string, sentence: string] {
+  const sink = store.last ? largest(agesOf(store.last)) : -1;
+  if (sink < 0) return ["", ""];
+  const age = ageAt(store, sink);
+  return [
+    `${elapsed(age)} old${signal(store, "ageGrowth", sink) > 0 ? ", growing" : ""}`,
+    `Data age: the newest complete results at ${store.topology.nodes[sink].name} are ${duration(age)} old.`,
+  ];
+}
+
+function lagText({ over }: Store, frontier: number, newest: number): string {
+  if (Number.isNaN(frontier)) return Number.isFinite(newest) ? "not yet at the sinks" : "items have no event time";
+  if (newest > frontier) return `${elapsed(newest - frontier)} behind its input`;
+  return over ? "complete" : "level with its input";
+}
+
+function holderOf({ over, summary }: Store, isBehind: boolean): Words {
+  const { standstill, holder } = summary;
+  if (!standstill) return isBehind && !over && holder ? ["held by ", { node: holder }] : "";
+  const cause = endOf(summary, standstill.source)?.reachable === false ? "server away" : causeOf(standstill);
+  return [{ node: standstill.source }, `: ${cause}`];
 }
 
 export function memoryTile(store: Store): Part {

@@ -58,7 +58,7 @@ export function adviceList(link: Link, selection: Selection, applies?: (row: Adv
 
   function update() {
     const isPast = store.moment !== null;
-    setAttribute(rows, "inert", isPast); // it keeps its size, or the slider would move while it is dragged
+    setAttribute(rows, "inert", isPast); // it keeps its size, or the graph would jump when the past is shown
     setVisible(past, isPast);
     const isAiming = performance.now() < aimsUntil;
     if (isPast) return;

@@ -1,7 +1,7 @@
 // One incident: what is wrong, since when, what follows from it, and the buttons to its evidence and to mute it.
 
 import { button, h, setAttribute, setText, setVisible } from "../../parts/dom.js";
-import { about, clock, counted, dated } from "../../parts/format.js";
+import { about, clock, dated } from "../../parts/format.js";
 import { joined, naming, type Words, type Writer } from "../../parts/names.js";
 import { icon } from "../../parts/tones.js";
 import { sentenceOf } from "../../run/findings.js";
@@ -11,7 +11,7 @@ import type { Store } from "../../run/store.js";
 import { failureOf } from "../failure.js";
 import { muteControl } from "./mute.js";
 
-/** The tab is in the drawer of `node`, or without one below the graph. */
+/** The tab is in the drawer of `node`, or without one it is a place of the console: a tab, a mode or a list. */
 export interface Evidence {
   label: string;
   tab: string;
@@ -27,7 +27,7 @@ const IN_DRAWER: Record<string, [what: string, tab: string]> = {
   "near limit": ["its state", "State"],
   "quiet split": ["its splits", "Splits"],
 };
-/** By cause: the tab below the graph. */
+/** By cause: the mode of Nodes, or the list of History. */
 const BELOW: Record<string, string> = {
   "old data": "Progress",
   "falling behind": "Progress",
@@ -40,21 +40,24 @@ const BELOW: Record<string, string> = {
 
 function evidenceOf({ cause, limit, node }: Incident): Evidence {
   const below = limit === "disk" ? "Checkpoints" : BELOW[cause];
-  if (below || node === null) return { label: `Show the ${(below ?? "Charts").toLowerCase()}`, tab: below ?? "Charts" };
+  if (below) return { label: `Show the ${below.toLowerCase()}`, tab: below };
+  if (node === null) return { label: "Show the history", tab: "History" };
   const [what, tab] = limit === "files" ? ["its files", "Splits"] : (IN_DRAWER[cause] ?? ["its items", "Items"]);
   return { label: `Show ${what}`, tab, node };
 }
 
-export function incidentLine(link: Link, write: Writer, follow: (evidence: Evidence) => void) {
+export function incidentLine(link: Link, write: Writer, follow: (evidence: Evidence) => void, toggle: () => void) {
   const { store } = link;
   let shown: Incident;
-  const [sign, said, facts, effectsTitle, effects] = [icon(), h("p"), h("p"), h("summary"), h("p")];
-  const folded = h("details", {}, effectsTitle, effects);
+  const [sign, said, facts] = [icon(), h("span"), h("span", { class: "sw-soft" })];
+  const effects = h("p", { class: "sw-effects" });
+  const more = h("button", { type: "button", class: "sw-incident-more", "data-do": "more-incidents", onclick: toggle });
   const go = button("", "show-incident", () => follow(evidenceOf(shown)));
   const mute = muteControl(link);
-  const text = h("div", { class: "sw-incident-text" }, said, h("div", { class: "sw-soft" }, facts, folded));
-  const element = h("div", { class: "sw-incident" }, sign, text, go, mute.opener, mute.form);
-  const show = (incident: Incident) => {
+  const text = h("div", { class: "sw-incident-text" }, h("p", {}, said, " ", facts), effects);
+  const element = h("div", { class: "sw-incident" }, sign, text, more, go, mute.opener, mute.form);
+  /** `folded` is the label of the button that unfolds the list, which only the first line has. */
+  const show = (incident: Incident, isOpen: boolean, folded: string | null) => {
     shown = incident;
     const { tone, node } = incident;
     const isInPanel = tone === "failed" && failureOf(store); // the panel below has the item and the error
@@ -62,10 +65,11 @@ export function incidentLine(link: Link, write: Writer, follow: (evidence: Evide
     sign.setTone(tone);
     write(said, isInPanel ? "The run has failed." : naming(sentenceOf(incident), [node]));
     write(facts, factsOf(store, incident));
-    setText(effectsTitle, counted(incident.effects.length, "effect"));
-    const sentences = incident.effects.map((each) => naming(sentenceOf(each), [each.node]));
+    const sentences = isOpen ? incident.effects.map((each) => naming(sentenceOf(each), [each.node])) : [];
     write(effects, joined(sentences, "\n"));
-    setVisible(folded, sentences.length > 0);
+    setText(more, isOpen ? "Less" : (folded ?? ""));
+    setAttribute(more, "aria-expanded", String(isOpen));
+    setVisible(more, folded !== null);
     setText(go, evidenceOf(incident).label);
     setVisible(go, incident.ended === null && tone !== "failed");
     mute.show(incident);
