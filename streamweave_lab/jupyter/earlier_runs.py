@@ -9,15 +9,15 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Iterable, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from math import nan
-from typing import Any
 
 from streamweave_lab.engine.profiling.sources import cell_name
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter.frame_signals import OF_NODE, OF_SINK
 from streamweave_lab.jupyter.frames import events, frame, layout, summary_message
 from streamweave_lab.jupyter.history import HISTORY_BYTES, Entry, History, Moment
+from streamweave_lab.jupyter.messages import EarlierRun, NodeRefusal, Plain, ShownEnd, Summary, plain
 from streamweave_lab.recording.moments import history_of
 from streamweave_lab.recording.past import PastRun, choose_runs
 from streamweave_lab.showing import instant
@@ -29,28 +29,6 @@ from streamweave_lab.status.run_end import RunEnd
 
 _NAN_IF_ABSENT = frozenset({"frontier", "backlog", "total", *OF_NODE, *OF_SINK})
 """The numbers of a frame that are NaN, not 0, for a node that an earlier run did not have."""
-
-
-@dataclass(frozen=True)
-class ShownEnd:
-    """The end of a run as consoles and reports show it. The browser gets it with these field names."""
-
-    word: str
-    """Such as "Failed", "Killed" or "Drained"."""
-    tone: str
-    """Chooses the colour: "ok", "ended", "paused", "short" (something was left undone or dropped), "failed", "lost"."""
-    outcome: str
-    """How it ended, in words that continue a sentence which begins with "the run"."""
-    is_bad: bool
-    number: int | None
-    """The run's number in the record; None without a record."""
-    started_at: float | None
-    at: float
-    """When it ended or was last heard of, as wall time in seconds."""
-    uptime: float
-    has_ending: bool
-    """Whether the run itself has reported its end; False if it fell silent."""
-    traceback: str | None
 
 
 @dataclass(frozen=True)
@@ -133,18 +111,21 @@ class KeptRun:
         changes[str(len(frames))] = {"summary": _summary_then(last)}
         return _translated([*frames, frame(last)], last, present), changes
 
-    def message(self, present: Status) -> dict[str, Any]:
+    def message(self, present: Status) -> Plain[EarlierRun]:
         """Return this run's row in the console's tab Runs: its end, its errors, and how the graph has changed since."""
         last = self.last
         then, now = ({node.name for node in status.nodes} for status in (last, present))
-        refusals = [{"node": node.name, **kind.model_dump()} for node in last.nodes for kind in node.refusals]
-        return asdict(self.shown_end()) | {
-            "events": events(last.events)[:MAX_EVENTS],
-            "refusals": refusals,
-            "checkpoints": [asdict(each) for each in history_of(last)],
-            "added": sorted(now - then),
-            "removed": sorted(then - now),
-        }
+        run = EarlierRun(
+            **vars(self.shown_end()),
+            events=events(last.events)[:MAX_EVENTS],
+            refusals=[
+                plain(NodeRefusal(node=node.name, **vars(kind))) for node in last.nodes for kind in node.refusals
+            ],
+            checkpoints=[plain(each) for each in history_of(last)],
+            added=sorted(now - then),
+            removed=sorted(then - now),
+        )
+        return plain(run)
 
 
 def within_limits(runs: Sequence[KeptRun]) -> tuple[KeptRun, ...]:
@@ -168,14 +149,19 @@ def add_past(history: History, run: PastRun, zero: float) -> None:
     """
     began = (run.last.ended_at or run.last.taken_at) - run.last.uptime  # in wall time, as events are
     moments = [Moment(zero + each.uptime, frame(each), _summary_then(each)) for each in run.moments]
-    history.prepend(moments, [(zero + each.at - began, events([each])[0]) for each in reversed(run.last.events)])
+    history.prepend(moments, [(zero + each.at - began, dict(events([each])[0])) for each in reversed(run.last.events)])
 
 
 def _summary_then(status: Status) -> Entry:
     """Return the console's summary (state, bottleneck and the like) for a Status from the past."""
-    slots = slots_by_load(status)
-    own = {"resumed": None, "slots": slots, "edited": edit_findings(status), "failure": None}
-    return {**summary_message(summary_of(status)), **own}
+    summary: Summary = {
+        **summary_message(summary_of(status)),
+        "resumed": None,
+        "slots": slots_by_load(status),
+        "edited": edit_findings(status),
+        "failure": None,
+    }
+    return dict(summary)
 
 
 def _translated(frames: Iterable[bytes], old: Status, new: Status) -> list[bytes]:

@@ -16,15 +16,15 @@ details of the nodes. The *record* is the history that runs keep in their store,
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from dataclasses import asdict
+from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 from typing import Any
 
 from streamweave_lab.engine.events.ways_on import FailureHelp
 from streamweave_lab.engine.readings.frame_numbers import Numbers
 from streamweave_lab.engine.readings.summary import Summary, summary_of
-from streamweave_lab.jupyter.earlier_runs import KeptRun, ShownEnd, add_past, within_limits
+from streamweave_lab.jupyter import messages
+from streamweave_lab.jupyter.earlier_runs import KeptRun, add_past, within_limits
 from streamweave_lab.jupyter.frame_signals import changed_signals, memory_of, packed_signals, roles_of
 from streamweave_lab.jupyter.frames import (
     events,
@@ -33,14 +33,15 @@ from streamweave_lab.jupyter.frames import (
     packed_counters,
     servers_and_guarantees,
     settings,
+    shape,
     source_lags,
     summary_message,
     to_drain,
-    topology,
     without_clocks,
 )
 from streamweave_lab.jupyter.history import History
 from streamweave_lab.jupyter.incidents import ended_rows, open_rows, tone_of
+from streamweave_lab.jupyter.messages import Content, News, Present, RunEvent, ShownEnd, plain
 from streamweave_lab.jupyter.panels.shard_rows import Row, ShardChanges, shard_rows, without_clock_fields
 from streamweave_lab.recording.moments import history_of
 from streamweave_lab.recording.past import Past
@@ -70,7 +71,7 @@ _MEMORY_STEP = 0.1
 """The share by which the memory must grow or shrink to count as a change. It never stands quite still."""
 
 Message = tuple[dict[str, Any], list[bytes]]
-"""The content and the binary buffers of a widget message."""
+"""A `Content`, to which the console's services add fields of their own, and the binary buffers."""
 
 
 class Viewers:
@@ -112,7 +113,7 @@ class _NewEvents:
         self._last: tuple[EventStatus, ...] = ()
         self._known: set[tuple[float, str, str]] = set()
 
-    def find_in(self, newest_first: tuple[EventStatus, ...]) -> list[dict[str, Any]]:
+    def find_in(self, newest_first: tuple[EventStatus, ...]) -> list[RunEvent]:
         """Return the entries of the events that the last call did not have."""
         if newest_first is self._last:
             return []
@@ -135,7 +136,7 @@ class Feed:
         """How many further earlier runs there were, which are not kept."""
         self.recorded: ShownEnd | None = None
         """How the run ended, if the feed shows a record and no live run."""
-        self.advice: list[dict[str, Any]] = []
+        self.advice: list[messages.AdviceRow] = []
         """The rows of advice that the pages have. `panels/advice.py` keeps and sends them."""
         self.failure: FailureHelp | None = None
         """The contents of the failure panel. The console sets them when the run has failed."""
@@ -173,7 +174,7 @@ class Feed:
         self._sent_signals = b""
         self._sent_checkpoints: tuple[CheckpointRecord, ...] = ()
         self._sent_at = -inf
-        self._sent_summary: dict[str, Any] = {}
+        self._sent_summary: Mapping[str, object] = {}
         self._events_for_pages = _NewEvents()
         self._sent_config: Any = None
         self._shards = ShardChanges()
@@ -223,9 +224,8 @@ class Feed:
         is_history_due = now - self._kept_at > _KEEP_SECONDS and status.stale_seconds is None
         if is_history_due or (ended and not self._is_over):
             self._kept_at = now
-            self.history.add(
-                now, packed, self._summary_message(summary), reversed(self._events_for_history.find_in(status.events))
-            )
+            new_events = reversed(self._events_for_history.find_in(status.events))
+            self.history.add(now, packed, dict(self._summary_message(summary)), map(dict, new_events))
         self._note_change(summary, without_clocks(packed, numbers), rows, now)
         if ended:
             if self._is_over:
@@ -246,12 +246,12 @@ class Feed:
         self._sent_signals = self._signals
         return {**self._changes_besides_numbers(summary), **self._shards.changes(rows)}, [buffer]
 
-    def _reworded_incidents(self, status: Status) -> dict[str, Any]:
+    def _reworded_incidents(self, status: Status) -> News:
         """Return the incidents if the pages have other sentences. That about old data changes in an idle run too."""
-        news = {"incidents": open_rows(status)}
+        news: News = {"incidents": open_rows(status)}
         if news["incidents"] == self._sent_summary.get("incidents", []):
             return {}
-        self._sent_summary = self._sent_summary | news
+        self._sent_summary = {**self._sent_summary, **news}
         return news
 
     def whole_message(self, status: Status) -> Message:
@@ -315,7 +315,7 @@ class Feed:
             if number > 0:  # tell the page where each further run begins
                 past.setdefault(str(len(kept)), {})["run"] = number
             kept += frames
-        present: dict[str, Any] = {
+        present: Present = {
             "summary": self._summary_message(summary_of(status)),
             "events": events(status.events)[:MAX_EVENTS],
             "config": settings(status.config),
@@ -323,16 +323,16 @@ class Feed:
             "advice": self.advice,
             "ended_incidents": ended_rows(self.incidents),
             "can_mute": self.can_mute,
-            "checkpoints": [asdict(each) for each in history_of(status)],
+            "checkpoints": [plain(each) for each in history_of(status)],
             "past": past,
         }
         if self._edition:  # in edition 0 there are no earlier runs
             present |= {
                 "edition": self._edition,
-                "shape": {name: value for name, value in topology(status).items() if name != "url"},
+                "shape": shape(status),
                 "earlier": [run.message(status) for run in earlier],
                 "left_out": self.left_out,
-                "recorded": self.recorded and asdict(self.recorded),
+                "recorded": plain(self.recorded) if self.recorded else None,
             }
         return {"present": present, "history": b"".join([*kept, frame(status)])}
 
@@ -405,13 +405,18 @@ class Feed:
         if change != self._last_change:
             self._last_change, self._changed_at = change, now
 
-    def _summary_message(self, summary: Summary) -> dict[str, Any]:
-        own = {"resumed": self._resumed_at, "slots": self._slots, "edited": self._edited}
-        return {**summary_message(summary), **own, "failure": self.failure and asdict(self.failure)}
+    def _summary_message(self, summary: Summary) -> messages.Summary:
+        return {
+            **summary_message(summary),
+            "resumed": self._resumed_at,
+            "slots": self._slots,
+            "edited": self._edited,
+            "failure": plain(self.failure) if self.failure else None,
+        }
 
-    def _changes_besides_numbers(self, summary: Summary) -> dict[str, Any]:
+    def _changes_besides_numbers(self, summary: Summary) -> Content:
         """Return everything besides numbers that has changed since the last frame."""
-        content: dict[str, Any] = {"frame": True}
+        content: Content = {"frame": True}
         status = summary.status
         new_summary = self._summary_message(summary)
         if new_summary != self._sent_summary:
@@ -422,7 +427,7 @@ class Feed:
             self._sent_config = config
             content["config"] = settings(status.config)
         if (checkpoints := history_of(status)) != self._sent_checkpoints:
-            content["checkpoints"] = [asdict(each) for each in checkpoints if each not in self._sent_checkpoints]
+            content["checkpoints"] = [plain(each) for each in checkpoints if each not in self._sent_checkpoints]
             self._sent_checkpoints = checkpoints
         return content
 

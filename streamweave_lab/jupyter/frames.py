@@ -6,13 +6,12 @@ run is simply its older frames.
 
 A *summary* has the facts that change slowly, such as the state. The *frontier* is the event time up to which a node has
 seen all items, a *split* is one file or partition of a source, and a *shard* is one copy of the graph on a cluster.
-The keys of all messages are those that `console/run/messages.ts` declares.
+The keys of all messages are those that `messages.py` declares.
 """
 
 from __future__ import annotations
 
 import json
-from dataclasses import asdict
 from math import ceil, nan
 from struct import Struct
 from typing import TYPE_CHECKING, Any
@@ -20,13 +19,15 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.config.form import value_at
 from streamweave_lab.engine.readings.frame_numbers import NODE_STATES, Numbers, or_nan
 from streamweave_lab.engine.readings.summary import Summary, summary_of
+from streamweave_lab.jupyter import messages
 from streamweave_lab.jupyter.frame_signals import packed_signals, roles_of, signal_keys
 from streamweave_lab.jupyter.incidents import open_rows
+from streamweave_lab.jupyter.messages import plain
 from streamweave_lab.showing import show
 from streamweave_lab.status.counters import DECLARED
 from streamweave_lab.status.diagnosis.conditions import disorder_at, mixed_by_shards, sentences_on
 from streamweave_lab.status.diagnosis.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
-from streamweave_lab.status.document import ConfigStatus, EventStatus, Status, WorkAhead, shards_text
+from streamweave_lab.status.document import ConfigStatus, EventStatus, NodeStatus, Status, WorkAhead, shards_text
 from streamweave_lab.status.ending import ENDED, ending
 from streamweave_lab.status.findings import change_of, enough_seconds
 from streamweave_lab.status.lag import longest_wait
@@ -44,31 +45,38 @@ _HEAD_CLOCKS = 3
 """The first numbers of a frame's head, which change with time alone: wall time, uptime and loop lag."""
 
 
-def topology(status: Status, url: str | None = None) -> dict[str, Any]:
-    """Return what stays the same during a run: its names, in the order of the numbers in a frame.
+def topology(status: Status, url: str | None = None) -> messages.Topology:
+    """Return the shape of a run, with `url`, its address if it is in another process."""
+    return {**shape(status), "url": url}
 
-    `url` is the address of a run in another process.
-    """
+
+def shape(status: Status) -> messages.Shape:
+    """Return what stays the same during a run: its names, in the order of the numbers in a frame."""
     return {
         "graph": status.graph,
         "host": status.host,
-        "url": url,
-        "nodes": [
-            {
-                "name": node.name,
-                "kind": node.kind,
-                "role": node.role,
-                "ins": list(node.items_in),
-                "outs": list(node.items_out),
-            }
-            | ({"sets_time": True} if "sets time" in node.traits else {})
-            | ({"has_keys": True} if "has keys" in node.traits else {})
-            | ({"has_rules": True} if "checks rules" in node.traits else {})
-            | ({"part": list(node.part)} if node.part else {})
-            for node in status.nodes
-        ],
+        "nodes": [_graph_node(node) for node in status.nodes],
         "edges": [{"source": e.source, "target": e.target, "capacity": e.capacity} for e in status.edges],
     }
+
+
+def _graph_node(node: NodeStatus) -> messages.GraphNode:
+    entry: messages.GraphNode = {
+        "name": node.name,
+        "kind": node.kind,
+        "role": node.role,
+        "ins": list(node.items_in),
+        "outs": list(node.items_out),
+    }
+    if "sets time" in node.traits:
+        entry["sets_time"] = True
+    if "has keys" in node.traits:
+        entry["has_keys"] = True
+    if "checks rules" in node.traits:
+        entry["has_rules"] = True
+    if node.part:
+        entry["part"] = list(node.part)
+    return entry
 
 
 def numbers_of(status: Status) -> Numbers:
@@ -129,12 +137,11 @@ def without_clocks(packed: bytes, numbers: Numbers) -> bytes:
     return packed[_FLOAT_BYTES * _HEAD_CLOCKS : _FLOAT_BYTES * (_HEAD_NUMBERS + len(numbers.counts))]
 
 
-def summary_message(summary: Summary) -> dict[str, Any]:
+def summary_message(summary: Summary) -> messages.Facts:
     """Return the state of the run and other facts that rarely change. If it has ended, the Status must be whole."""
     status = summary.status
     drain, checkpoint = status.drain, status.checkpoint
     ended = ending(status)
-    # Below, `x and …` gives None where the run has no x.
     return {
         "state": status.state,
         "ready": status.ready,
@@ -146,12 +153,12 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         "slow_why": status.bottleneck_why,
         "slow_edge": status.bottleneck_edge,
         "slowest": status.bottleneck_node,
-        "standstill": status.standstill and status.standstill.model_dump(),
+        "standstill": plain(status.standstill) if status.standstill else None,
         "waiting": _waiting(waiting_in(status)),
         "to_drain": to_drain(status.to_drain),
-        "holder": status.frontier_held_by,  # the node that holds the frontier back
-        "split": status.frontier_split and status.frontier_split.model_dump(exclude={"state"}),
-        "in_splits": list(summary.splits),  # the sources that read splits
+        "holder": status.frontier_held_by,
+        "split": plain(status.frontier_split) if status.frontier_split else None,
+        "in_splits": list(summary.splits),
         "ends": servers_and_guarantees(summary),
         "behind": source_lags(summary),
         "columns": summary.columns_notes,
@@ -167,23 +174,22 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         "units": {name: unit for name, each in summary.signals.items() if (unit := each["state_unit"])},
         "lookups": sorted(name for name, counts in summary.counts.items() if counts["unmatched"] is not None),
         "started": status.started_at,
-        "ended": status.ended_at,
-        "stall": {"by": status.loop.blocked_by, "longest": status.loop.longest_stall_seconds},
-        "kept": checkpoint
-        and {"last": checkpoint.last_id, "from": checkpoint.resumed_from, "problem": checkpoint.problem},
-        "breakpoint": status.breakpoint and status.breakpoint.model_dump(mode="json"),
-        "ending": ended and asdict(ended),
+        "kept": None
+        if checkpoint is None
+        else {"last": checkpoint.last_id, "from": checkpoint.resumed_from, "problem": checkpoint.problem},
+        "breakpoint": plain(status.breakpoint) if status.breakpoint else None,
+        "ending": plain(ended) if ended else None,
         "shards": _shards(status),
         "losses": [  # the header has room only for advice that still asks for something
             {"cause": loss.cause, "place": loss.place, "advice": "" if loss.is_cured else loss.advice}
             for loss in summary.losses
         ],
         "dropped_earlier": total_of(status.earlier_losses),
-        "drain": drain and {"phase": drain.phase, "complete": drain.complete, "dropped": drain.dropped},
+        "drain": {"phase": drain.phase} if drain else None,
     }
 
 
-def _shards(status: Status) -> dict[str, Any] | None:
+def _shards(status: Status) -> messages.Cluster | None:
     """Return what the tab Shards shows above its table; None for a run on one loop."""
     parts = status.cluster.parts if status.cluster is not None and status.state not in ENDED else ()
     if not status.shards and not parts:
@@ -206,7 +212,7 @@ def _shards(status: Status) -> dict[str, Any] | None:
     }
 
 
-def _counts(summary: Summary) -> list[dict[str, Any]]:
+def _counts(summary: Summary) -> list[messages.Count]:
     """Return the counters that only some nodes have, where they are not 0."""
     return [
         {"node": node, "field": counter.field, "count": count, "text": counter.said(count)}
@@ -216,15 +222,15 @@ def _counts(summary: Summary) -> list[dict[str, Any]]:
     ]
 
 
-def servers_and_guarantees(summary: Summary) -> dict[str, Any]:
+def servers_and_guarantees(summary: Summary) -> dict[str, messages.End]:
     """Return the server and the delivery guarantee of each source and sink; nothing if none of them has a server."""
     servers = summary.servers
     if not servers:
         return {}
     return {
         name: {
-            "server": (server := servers.get(name)) and server.address,
-            "reachable": server and server.is_reachable,
+            "server": server.address if (server := servers.get(name)) else None,
+            "reachable": server.is_reachable if server else None,
             "guarantee": delivery.guarantee,
             "why": delivery.why,
         }
@@ -238,7 +244,7 @@ def source_lags(summary: Summary) -> dict[str, int]:
     return {name: int(seconds) for name, seconds in waits if seconds is not None}
 
 
-def _waiting(waiting: Waiting | None) -> dict[str, Any] | None:
+def _waiting(waiting: Waiting | None) -> messages.Waiting | None:
     """Return where a checkpoint, reload or drain waits for items in flight, and whether it will drop some."""
     if waiting is None:
         return None
@@ -246,14 +252,14 @@ def _waiting(waiting: Waiting | None) -> dict[str, Any] | None:
     return {"node": ahead.node, "seconds": round(ahead.seconds), "text": waiting.sentence, "drops": waiting.will_drop}
 
 
-def to_drain(ahead: WorkAhead | None) -> dict[str, Any] | None:
+def to_drain(ahead: WorkAhead | None) -> messages.ToDrain | None:
     """Return what a drain would have to wait for, if that is notable."""
     if ahead is None or ahead.seconds < NOTABLE_SECONDS:  # it changes all the time, and nobody needs to know
         return None
     return {"node": ahead.node, "items": ahead.items, "seconds": ceil(ahead.seconds), "enough": enough_seconds(ahead)}
 
 
-def settings(config: ConfigStatus | None) -> dict[str, Any] | None:
+def settings(config: ConfigStatus | None) -> messages.Config | None:
     """Return the active configuration, with a row of name, value and source for each field."""
     if config is None:
         return None
@@ -263,15 +269,15 @@ def settings(config: ConfigStatus | None) -> dict[str, Any] | None:
         "epoch": config.epoch,
         "sha256": config.sha256,
         "has_file": config.has_file is not False,  # an older release does not say, but answers a reload with the reason
-        "rows": [[name, text(value_at(config.values, name)), source] for name, source in config.sources.items()],
+        "rows": [(name, text(value_at(config.values, name)), source) for name, source in config.sources.items()],
         "reloads": config.reloads,
         "successful": config.last_reload_successful,
     }
 
 
-def events(newest_first: Iterable[EventStatus]) -> list[dict[str, Any]]:
+def events(newest_first: Iterable[EventStatus]) -> list[messages.RunEvent]:
     """Return the events, newest first. Repeated events of a node are one entry, which says how often."""
-    entries: dict[Any, dict[str, Any]] = {}
+    entries: dict[object, messages.RunEvent] = {}
     for i, e in enumerate(newest_first):
         entry_key = (e.event, e.node) if e.node else i  # events without a node are never merged
         times = 1 + (e.suppressed or 0)  # with the repetitions that were left out before it

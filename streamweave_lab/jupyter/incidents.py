@@ -6,12 +6,12 @@ No view judges a run. Each shows `incidents_of(status)`, in the colour that `ton
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
+from streamweave_lab.jupyter import messages
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.incidents.incident import IncidentStatus
 from streamweave_lab.status.incidents.standing import incidents_of
-from streamweave_lab.status.incidents.texts import label_of, lines_of
+from streamweave_lab.status.incidents.texts import lines_of
 from streamweave_lab.status.signals.figures import Finding
 
 DAY_SECONDS = 86_400
@@ -21,11 +21,13 @@ _WHOLE_EFFECTS = 5
 """Of further effects, a page gets only node and cause. Sentences have figures that change, and are then sent again."""
 
 
-def tone_of(incident: IncidentStatus) -> str:
+def tone_of(incident: IncidentStatus) -> messages.IncidentTone:
     """Return "failed" (red), "warning" (orange), or one of the grey tones "ended", "muted" and "change"."""
     if incident.is_alarming:
         return "failed" if incident.cause == "run failed" else "warning"
-    return label_of(incident) if incident.ended is None else "ended"
+    if incident.ended is not None:
+        return "ended"
+    return "muted" if incident.muted else "change"
 
 
 def title_of(found: IncidentStatus | Finding) -> str:
@@ -39,18 +41,18 @@ def texts_of(incident: IncidentStatus) -> list[str]:
     return [sentence, *(f"{label.strip()}: {text}" for label, text in more)]
 
 
-def open_rows(status: Status) -> list[dict[str, Any]]:
-    """Return the open incidents as `console/run/messages.ts` declares them."""
+def open_rows(status: Status) -> list[messages.Incident]:
+    """Return the open incidents as rows for a page."""
     limits = {(each.cause, each.node): each.limit for each in reversed(status.findings)}
     return [_row(each, limits.get((each.cause, each.node))) for each in incidents_of(status)]
 
 
-def ended_rows(incidents: Iterable[IncidentStatus]) -> list[dict[str, Any]]:
+def ended_rows(incidents: Iterable[IncidentStatus]) -> list[messages.Incident]:
     """Return the first hundred of those that have ended, likewise."""
     return [_row(each, None) for each in incidents if each.ended is not None][:_MOST_ENDED]
 
 
-def _row(incident: IncidentStatus, limit: str | None) -> dict[str, Any]:
+def _row(incident: IncidentStatus, limit: str | None) -> messages.Incident:
     after, muted = incident.after, incident.muted
     return {
         "id": incident.id,
@@ -66,7 +68,7 @@ def _row(incident: IncidentStatus, limit: str | None) -> dict[str, Any]:
             {"node": each.node, "sentence": each.sentence if i < _WHOLE_EFFECTS else title_of(each)}
             for i, each in enumerate(incident.effects)
         ],
-        "after": after and {"at": after.at, "by": after.by},
-        "muted": muted and {"until": muted.until, "by": muted.by, "reason": muted.reason},
+        "after": {"at": after.at, "by": after.by} if after else None,
+        "muted": {"until": muted.until, "by": muted.by, "reason": muted.reason} if muted else None,
         "runbook": incident.runbook,
     }

@@ -114,7 +114,7 @@ def test_settings_are_rows_of_name_value_and_source() -> None:
     run = finished().status()
     shown = frames.settings(run.config)
     assert shown is not None
-    assert shown["rows"] == [["limit", "10", "default"], ["place", "here", "default"]]
+    assert shown["rows"] == [("limit", "10", "default"), ("place", "here", "default")]
     assert frames.settings(None) is None
     assert shown["sha256"] == Limits().fingerprint()
 

@@ -123,7 +123,7 @@ def test_the_end_is_sent_with_its_account_and_the_run_is_let_go(sent: Sent) -> N
         await until(lambda: console._run is None)
         last = customs(sent)[-1]
         assert last["summary"]["state"] == "stopped"
-        assert last["summary"]["drain"] == {"phase": "over", "complete": True, "dropped": {}}
+        assert last["summary"]["drain"] == {"phase": "over"}
         assert console.present["summary"]["state"] == "stopped"
 
     asyncio.run(main())

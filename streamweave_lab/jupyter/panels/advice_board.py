@@ -2,7 +2,7 @@
 
 A row begins as an *offer*: a change that the run's diagnosis suggests. Once the user has taken it, the same row shows
 its *trial*: the figure before and after. `status/advice` judges both. This module decides only how long a row stays,
-and whether a press still means what the page has shown. `console/run/messages.ts` declares the keys of a row.
+and whether a press still means what the page has shown. `jupyter/messages.py` declares the keys of a row.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import dataclass, field
 from itertools import count
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from streamweave_lab.config.tuning import DEFAULT, section_among
 from streamweave_lab.status.advice import Advice, Effect, Trial, advice_in
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from streamweave_lab.config.tuning import Arguments
+    from streamweave_lab.jupyter.messages import AdviceOutcome, AdviceRow, AdviceStage
     from streamweave_lab.status.document import Status
 
     Tuning = Mapping[str, Mapping[str, float | None]]
@@ -29,7 +30,7 @@ LINGER_SECONDS = 5.0
 """An offer stays this long after its diagnosis, so that it does not flicker."""
 _VARIANTS_KEPT = 60
 """Of an offer whose value drifts, so many values can still be taken: a page holds one still under the mouse."""
-_STAGES = {
+_STAGES: dict[str, tuple[AdviceStage, str]] = {
     "measuring": ("measuring", "measuring…"),
     "cured": ("helped", "cured"),
     "moved": ("helped", "the cause has moved"),
@@ -164,7 +165,7 @@ class Board:
         if row.trial is not None:
             row.effect, row.values, row.is_taken_back = row.trial.note_rollback(reasons), row.before, True
 
-    def shown(self) -> list[dict[str, Any]]:
+    def shown(self) -> list[AdviceRow]:
         """Return the rows for the pages, ready for JSON."""
         return [_message(row) for index, row in enumerate(self._rows) if self._is_shown(row, self._rows[index + 1 :])]
 
@@ -222,17 +223,28 @@ def _names(tuning: Tuning) -> dict[str, set[str]]:
     return {node: set(arguments) for node, arguments in tuning.items()}
 
 
-def _message(row: Row) -> dict[str, Any]:
+def _message(row: Row) -> AdviceRow:
     advice = row.advice
-    common = {"row": row.number, "cause": advice.cause, "node": advice.node, "tuning": advice.tuning}
+    common: AdviceRow = {
+        "row": row.number,
+        "stage": "offer",
+        "cause": advice.cause,
+        "node": advice.node,
+        "tuning": advice.tuning,
+    }
     if row.trial is None:
-        offer = {"label": advice.label, "price": advice.price, "warning": advice.warning, "why": advice.diagnosis}
-        return common | {"stage": "offer"} | offer
+        return {
+            **common,
+            "label": advice.label,
+            "price": advice.price,
+            "warning": advice.warning,
+            "why": advice.diagnosis,
+        }
     change = f"{_values_text(row.before)} → {_values_text(advice.tuning, named=False)}"
-    return common | _outcome(row) | {"change": change, "code": advice.code, "file": advice.file}
+    return {**common, **_outcome(row), "change": change, "code": advice.code, "file": advice.file}
 
 
-def _outcome(row: Row) -> dict[str, str]:
+def _outcome(row: Row) -> AdviceOutcome:
     """Return the stage of a trial, with a word for it, and what else is known."""
     effect = row.effect
     if row.version is None or effect is None:

@@ -11,10 +11,11 @@ from math import isfinite
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from streamweave_lab.jupyter.messages import News, Shard
     from streamweave_lab.status.document import NodeStatus, ShardStatus, Status
 
 Row = dict[str, Any]
-"""One shard, by the names that `console/shards/panel.ts` reads. The numbers of a node are under "node " and its name."""
+"""One shard, with the fields of `Shard`. The numbers of a node are under "node " and its name."""
 
 _CLOCK_FIELDS = frozenset({"saved", "heard", "lag"})
 """Fields that change while nothing happens: the times of the last checkpoint and of the last report, and the lag."""
@@ -26,7 +27,7 @@ def shard_rows(status: Status, selected: Collection[str] | None) -> dict[str, Ro
 
 
 def _row(shard: ShardStatus, selected: Collection[str] | None) -> Row:
-    row: Row = {
+    row: Shard = {
         "state": shard.state,
         "worker": shard.worker,
         "epoch": shard.epoch,
@@ -37,7 +38,7 @@ def _row(shard: ShardStatus, selected: Collection[str] | None) -> Row:
         "heard": _rounded(shard.heard_at),
     }
     nodes = [node for node in shard.nodes if selected is None or node.name in selected]
-    return row | {f"node {node.name}": _numbers(node) for node in nodes}
+    return {**row, **{f"node {node.name}": _numbers(node) for node in nodes}}
 
 
 def _numbers(node: NodeStatus) -> list[int]:
@@ -60,7 +61,7 @@ class ShardChanges:
     def __init__(self) -> None:
         self._sent: dict[str, Row] = {}
 
-    def changes(self, rows: dict[str, Row]) -> dict[str, Any]:
+    def changes(self, rows: dict[str, Row]) -> News:
         """Return the part of a message that has the new values by shard, and None for a shard that is gone.
 
         It is empty if nothing has changed.

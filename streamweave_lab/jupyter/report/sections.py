@@ -29,7 +29,8 @@ if TYPE_CHECKING:
 
     from streamweave_lab.config.form import Setting
     from streamweave_lab.config.history import Version
-    from streamweave_lab.jupyter.earlier_runs import KeptRun, ShownEnd
+    from streamweave_lab.jupyter.earlier_runs import KeptRun
+    from streamweave_lab.jupyter.messages import ShownEnd
     from streamweave_lab.jupyter.panels.settings_reader import Reading
     from streamweave_lab.status.document import EventStatus, NodeStatus, Status
     from streamweave_lab.status.incidents.incident import IncidentStatus
