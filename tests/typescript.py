@@ -21,11 +21,19 @@ from pydantic import BaseModel
 from typing_extensions import is_typeddict
 
 from streamweave_lab.jupyter import messages
+from streamweave_lab.jupyter.lab import runs
+from streamweave_lab.status.data.hot_keys import HotKeys
+from streamweave_lab.status.lateness.answer import Lateness
+from streamweave_lab.status.node_contents import NodeContents
+from streamweave_lab.status.profile import Profile
+from streamweave_lab.status.signals.latency import LatencyStep
 
 COMMAND = "python -m tests.typescript"
 ROOT = Path(__file__).parent.parent
 FILES: dict[str, tuple[type, ...]] = {
     "frontend/src/console/run/generated.ts": (messages.Topology, messages.Content, messages.Shard),
+    "frontend/src/console/run/generated_answers.ts": (HotKeys, LatencyStep, Lateness, NodeContents, Profile),
+    "frontend/lab/src/generated.ts": (runs.Row,),
 }
 """By file: the classes that it declares, together with all that they refer to."""
 
@@ -34,7 +42,7 @@ _WIDTH = 120
 
 
 class Module:
-    """The interfaces for some TypedDicts, dataclasses or pydantic models."""
+    """The interfaces for some TypedDicts, NamedTuples, dataclasses or pydantic models."""
 
     def __init__(self, *roots: type) -> None:
         self._classes: list[type] = list(roots)
@@ -88,7 +96,7 @@ class Module:
 
 
 def _field_names(cls: Any) -> list[str]:
-    if is_typeddict(cls):
+    if is_typeddict(cls) or hasattr(cls, "_fields"):  # or a NamedTuple, which is sent as a dict
         return list(cls.__annotations__)
     if is_dataclass(cls):
         return [each.name for each in fields(cls)]

@@ -265,13 +265,8 @@ def settings(config: ConfigStatus | None) -> messages.Config | None:
         return None
     return {
         "version": config.version,
-        "schema": config.schema_version,
-        "epoch": config.epoch,
-        "sha256": config.sha256,
         "has_file": config.has_file is not False,  # an older release does not say, but answers a reload with the reason
         "rows": [(name, text(value_at(config.values, name)), source) for name, source in config.sources.items()],
-        "reloads": config.reloads,
-        "successful": config.last_reload_successful,
     }
 
 

@@ -281,15 +281,10 @@ class Config(TypedDict):
     """The configuration in force."""
 
     version: int
-    schema: int
-    epoch: int
-    sha256: str
     has_file: bool
     """Whether Reload has a file to read."""
     rows: list[tuple[str, str, str]]
     """The name, value and source of each field."""
-    reloads: Mapping[str, int]
-    successful: bool | None
 
 
 class Shard(TypedDict):

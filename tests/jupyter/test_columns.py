@@ -13,7 +13,7 @@ from streamweave_lab import Status
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter import frames
 from streamweave_lab.status.document import EdgeStatus, EventStatus, NodeStatus
-from tests.jupyter.runs import Limits, finished
+from tests.jupyter.runs import finished
 
 
 def node(name: str, **more: Any) -> NodeStatus:
@@ -116,7 +116,6 @@ def test_settings_are_rows_of_name_value_and_source() -> None:
     assert shown is not None
     assert shown["rows"] == [("limit", "10", "default"), ("place", "here", "default")]
     assert frames.settings(None) is None
-    assert shown["sha256"] == Limits().fingerprint()
 
 
 def test_an_event_tells_who_asked_for_it_and_why() -> None:

@@ -2,46 +2,16 @@
 
 import { Poll } from "@lumino/polling";
 import { Signal } from "@lumino/signaling";
+import type { Row } from "./generated.js";
 import { messageOf, request } from "./server.js";
 
-export type Verb = "pause" | "resume" | "suspend" | "drain" | "stop";
-export type Tone = "failed" | "trouble" | "running" | "paused" | "ended";
+export type { Figure, Incident } from "./generated.js";
+export type Verb = Row["verbs"][number];
+export type Tone = Row["tone"];
 
-export interface Figure {
-  name: string;
-  value: string;
-  detail: string;
-}
-
-export interface Incident {
-  /** It stays the same while the figures in the text change, and if the incident soon returns. */
-  id: string;
-  title: string;
-  text: string;
-  /** Whether it is a mere change, or muted. */
-  quiet?: boolean;
-}
-
-export interface Run {
-  key: string;
-  name: string;
-  /** What it shares with the runs that replace it. An older package in the kernel gives neither this nor `ended`. */
-  series?: string;
-  ended?: boolean;
-  word: string;
-  tone: Tone;
-  why: string;
-  facts: string;
-  /** An older package in the kernel gives none of these three. */
-  started?: number | null;
-  figures?: Figure[];
-  /** The open incidents. An older package gives its findings, in the same form. */
-  findings?: Incident[];
-  note: string;
-  verbs: Verb[];
-  /** Why a drain with the usual time limit would drop items, and the seconds that are enough. */
-  late?: { text: string; enough: number } | null;
-}
+/** What an older package in the kernel does not give. */
+type Newer = "series" | "ended" | "started" | "figures" | "findings" | "late";
+export type Run = Omit<Row, Newer> & Partial<Pick<Row, Newer>>;
 
 export interface KernelRuns {
   id: string;

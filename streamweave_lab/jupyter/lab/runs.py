@@ -9,7 +9,7 @@ from __future__ import annotations
 from concurrent.futures import Future
 from dataclasses import dataclass, field, replace
 from secrets import token_hex
-from typing import Any
+from typing import Any, Literal, NotRequired, TypedDict, cast
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.actor import acting
@@ -20,6 +20,7 @@ from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.http.client.attached import attached
 from streamweave_lab.jupyter.incidents import texts_of, title_of, tone_of
 from streamweave_lab.jupyter.lab.rate import Rate
+from streamweave_lab.jupyter.messages import Plain
 from streamweave_lab.showing import duration, how_many, show_error, show_text, some_of
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import Status
@@ -29,7 +30,10 @@ from streamweave_lab.status.incidents.incident import IncidentStatus
 from streamweave_lab.status.incidents.standing import incidents_of
 from streamweave_lab.status.signals.overview import Figure, overview
 
-_BUTTONS: dict[str, tuple[Verb, ...]] = {  # by the state of the run
+Button = Literal["pause", "resume", "suspend", "drain", "stop"]
+Tone = Literal["failed", "trouble", "running", "paused", "ended"]
+
+_BUTTONS: dict[str, tuple[Button, ...]] = {  # by the state of the run
     "created": ("stop",),
     "starting": ("stop",),
     "running": ("pause", "suspend", "drain"),
@@ -37,6 +41,45 @@ _BUTTONS: dict[str, tuple[Verb, ...]] = {  # by the state of the run
     "draining": ("stop",),
     "suspending": ("stop",),
 }
+
+
+class Incident(TypedDict):
+    """An open incident, as the panel shows it."""
+
+    id: str
+    """It stays the same while the figures in the text change, and if the incident soon returns."""
+    title: str
+    text: str
+    quiet: NotRequired[bool]
+    """Whether it is a mere change, or muted. An older package does not say."""
+
+
+class DrainWarning(TypedDict):
+    """Why a drain with the usual time limit would drop items, and the seconds that are enough."""
+
+    text: str
+    enough: float
+
+
+class Row(TypedDict):
+    """What the side panel shows of a run."""
+
+    key: str
+    name: str
+    series: str
+    """What it shares with the runs that replace it."""
+    ended: bool
+    word: str
+    tone: Tone
+    why: str
+    facts: str
+    started: float | None
+    figures: list[Plain[Figure]]
+    findings: list[Incident]
+    """Extensions of earlier releases know the incidents by this name."""
+    note: str
+    verbs: list[Button]
+    late: DrainWarning | None
 
 
 @dataclass
@@ -54,7 +97,7 @@ class _Entry:
 _ENTRIES: WeakKeyDictionary[object, _Entry] = WeakKeyDictionary()
 
 
-def rows() -> list[dict[str, Any]]:
+def rows() -> list[Row]:
     """Return what the side panel shows of each run: in this kernel, on workers and in attached processes."""
     known = [(run, entry, run.status()) for run, entry in _entries().items()]
     by_start = sorted(known, key=lambda each: each[2].started_at or 0.0)
@@ -119,7 +162,7 @@ def _series(run: Run) -> str:
     return url if url and not url.startswith("cluster:") else run.name
 
 
-def _row(run: Run, entry: _Entry, status: Status) -> dict[str, Any]:
+def _row(run: Run, entry: _Entry, status: Status) -> Row:
     word, tone, why = _state(status)
     items = sum(node.items_out.get("out", 0) for node in status.nodes if node.role == "source")
     facts = [f"{how_many(items, 'item')} read", f"up {duration(status.uptime)}", _place(run, status)]
@@ -134,8 +177,9 @@ def _row(run: Run, entry: _Entry, status: Status) -> dict[str, Any]:
         "why": why,
         "facts": " · ".join(filter(None, facts)),
         "started": status.started_at,
-        "figures": [each._asdict() for each in _figures(status, entry.rate, items)] if is_live else [],
-        # Extensions of earlier releases know this list by this name.
+        "figures": [cast("Plain[Figure]", each._asdict()) for each in _figures(status, entry.rate, items)]
+        if is_live
+        else [],
         "findings": [] if status.state in ENDED else [_incident(each) for each in incidents_of(status)],
         "note": entry.note,
         "verbs": _buttons(status),
@@ -149,7 +193,7 @@ def _figures(status: Status, rate: Rate, items: int) -> list[Figure]:
     return [Figure("Throughput", rate.text_after(status.uptime, items), "items that the sources read"), *ages]
 
 
-def _incident(incident: IncidentStatus) -> dict[str, Any]:
+def _incident(incident: IncidentStatus) -> Incident:
     """Return an incident. A page notifies of each id once, as soon as it is not quiet."""
     word = "" if incident.is_alarming else f" ({tone_of(incident)})"
     text = "\n\n".join(texts_of(replace(incident, effects=())))  # the panel is narrow, so it only names them
@@ -158,7 +202,7 @@ def _incident(incident: IncidentStatus) -> dict[str, Any]:
     return {"id": incident.id, "title": title_of(incident) + word, "text": text, "quiet": not incident.is_alarming}
 
 
-def _drain_timeout_warning(status: Status) -> dict[str, Any] | None:
+def _drain_timeout_warning(status: Status) -> DrainWarning | None:
     """Return the warning for a drain that would drop items, and a time limit that is long enough."""
     warning = drain_warning(status, USUAL_TIMEOUT)
     if warning is None or status.to_drain is None:  # the work that a drain would wait for
@@ -170,13 +214,14 @@ def _sentence(text: str) -> str:
     return f"{text[0].upper()}{text[1:]}."
 
 
-def _state(status: Status) -> tuple[str, str, str]:
+def _state(status: Status) -> tuple[str, Tone, str]:
     """Return the word for a run's state, its tone (which chooses the colour), and a sentence if there is more."""
     if end := ending(status):
         # An end is "short" if something was left undone or dropped.
-        return end.word, {"failed": "failed", "short": "trouble"}.get(end.tone, "ended"), end.sentence
+        tones: dict[str, Tone] = {"failed": "failed", "short": "trouble"}
+        return end.word, tones.get(end.tone, "ended"), end.sentence
     incidents = incidents_of(status)
-    tone = "trouble" if any(each.is_alarming for each in incidents) else "running"
+    tone: Tone = "trouble" if any(each.is_alarming for each in incidents) else "running"
     reasons = "; ".join(each for each in status.reasons if all(each not in told.sentence for told in incidents))
     if status.stale_seconds is not None:  # the time since a silent process last answered
         return "No answer", "trouble", reasons
@@ -197,7 +242,7 @@ def _place(run: Run, status: Status) -> str:
     return url or ("in a thread" if status.host == "thread" else "")
 
 
-def _buttons(status: Status) -> list[Verb]:
+def _buttons(status: Status) -> list[Button]:
     """Return the verbs on offer: none if the process does not answer, and "suspend" only with a checkpoint store."""
     verbs = _BUTTONS.get(status.state, ()) if status.stale_seconds is None else ()
     return [verb for verb in verbs if verb != "suspend" or status.checkpoint is not None]

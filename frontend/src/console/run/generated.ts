@@ -167,15 +167,10 @@ export interface AdviceRow extends AdviceOutcome {
 /** The configuration in force. */
 export interface Config {
   version: number;
-  schema: number;
-  epoch: number;
-  sha256: string;
   /** Whether Reload has a file to read. */
   has_file: boolean;
   /** The name, value and source of each field. */
   rows: [string, string, string][];
-  reloads: Record<string, number>;
-  successful: boolean | null;
 }
 
 /** What changed with a frame of the history. */
