@@ -10,13 +10,13 @@ import { graphPanel } from "./graph/panel.js";
 import { failedCheckpoints } from "./history/checkpoints.js";
 import { historyPanel } from "./history/panel.js";
 import { runsNotice } from "./history/runs.js";
+import { modeSwitch } from "./nodes/modes.js";
 import { nodesPanel } from "./nodes/panel.js";
-import { h, type Part, setVisible } from "./parts/dom.js";
+import { h, type Part } from "./parts/dom.js";
 import type { Selection } from "./parts/selection.js";
-import { MODES } from "./parts/selection.js";
-import { switchOf } from "./parts/switch.js";
 import { tabs } from "./parts/tabs.js";
 import { Choice, type Page, showView } from "./parts/view.js";
+import { alarms } from "./run/findings.js";
 import { Link, type Model } from "./run/link.js";
 import { settingsPanel } from "./settings/panel.js";
 import { shardsPanel } from "./shards/panel.js";
@@ -45,7 +45,11 @@ function page(link: Link, selection: Selection, redraw: () => void): Page {
   const below = tabs(
     [
       { name: "Graph", make: () => graphPanel(store, selection) },
-      { name: "Nodes", make: () => nodesPanel(store, selection) },
+      {
+        name: "Nodes",
+        make: () => nodesPanel(store, selection),
+        troubles: () => alarms(store.summary).filter(({ cause }) => cause === "server away").length,
+      },
       { name: "History", make: () => historyPanel(link, selection), troubles: () => failedCheckpoints(store) },
       { name: "Settings", make: () => settingsPanel(link, store, selection) },
       {
@@ -75,22 +79,6 @@ function page(link: Link, selection: Selection, redraw: () => void): Page {
   );
   const parts: Part[] = [found, modes, below, drawer, head, controls, news, failure, runs, figures, advice, timeline]; // those that measure the page come first
   return { root, parts };
-}
-
-function modeSwitch(selection: Selection): Part {
-  const { element, update } = switchOf(
-    "What is shown",
-    MODES,
-    () => selection.mode,
-    (mode) => selection.set({ mode }),
-  );
-  return {
-    element,
-    update() {
-      setVisible(element, selection.tab === "Graph" || selection.tab === "Nodes");
-      update();
-    },
-  };
 }
 
 function draw(link: Link, model: Model, el: HTMLElement): () => void {

@@ -31,6 +31,8 @@ export interface Column<Row> {
   width?: number;
   /** Of a column without a width: the pixels that it needs. */
   least?: number;
+  /** Whether the rows under a row fill it too. */
+  under?: boolean;
 }
 
 export interface Order {
@@ -56,6 +58,10 @@ export interface TableOptions<Row> {
   hasLinks?: boolean;
   selected?(row: Row): boolean;
   trouble?(row: Row): boolean;
+  /** The rows that stay under a row, however the table is sorted and filtered. */
+  under?(row: Row): Row[];
+  /** A text that takes the place of all cells of a row but the first; "" for none. */
+  across?(row: Row): string;
 }
 
 const collator = new Intl.Collator("en", { numeric: true });
@@ -112,7 +118,8 @@ export class Table<Row> {
   private readonly none = h("p", { class: "sw-table-none" });
   private readonly counter = h("span", { class: "sw-table-count" });
   private readonly filter: HTMLInputElement;
-  private readonly heads: HTMLElement[];
+  private readonly head = h("tr", { "aria-rowindex": 1 });
+  private columns: Column<Row>[] = [];
   private readonly table: HTMLElement;
   private readonly sheet: HTMLElement;
   private readonly scroll: HTMLElement;
@@ -120,6 +127,7 @@ export class Table<Row> {
   private readonly lines: { element: HTMLElement; update(row: Row): void }[] = [];
   private rows: readonly Row[] = [];
   private shown: readonly Row[] = [];
+  private tops = new Set<Row>();
   private order?: Order;
   /** Kept from the last scroll event, because reading it makes the browser lay out the page. */
   private scrolled = 0;
@@ -127,7 +135,6 @@ export class Table<Row> {
 
   constructor(private readonly options: TableOptions<Row>) {
     const { label, columns, note, filter = true, visibleRows = 12, order } = options;
-    this.order = order;
     this.visibleRows = visibleRows;
     this.filter = h("input", {
       type: "search",
@@ -136,20 +143,9 @@ export class Table<Row> {
       "aria-label": `Filter ${label}`,
       oninput: () => this.rearrange(),
     });
-    this.heads = columns.map(({ title, numeric, hint, width }, i) =>
-      h(
-        "th",
-        { scope: "col", class: numeric && "sw-number", style: width && `width: ${width}px` },
-        h("button", { type: "button", class: "sw-short", title: hint ?? title, onclick: () => this.sortBy(i) }, title),
-      ),
-    );
-    const width = columns.reduce((all, column) => all + (column.width ?? column.least ?? TEXT_WIDTH), 0);
-    this.table = h(
-      "table",
-      { "aria-label": label, style: `min-width: ${width}px` },
-      h("thead", {}, h("tr", { "aria-rowindex": 1 }, ...this.heads)),
-      this.body,
-    );
+    this.table = h("table", { "aria-label": label }, h("thead", {}, this.head), this.body);
+    this.setColumns(columns);
+    this.order = order;
     this.sheet = h("div", {}, this.table);
     this.scroll = h(
       "div",
@@ -165,15 +161,37 @@ export class Table<Row> {
     );
   }
 
+  /** The filter and the scrolled place stay, and so does the order if its column does. */
+  setColumns(columns: Column<Row>[]): void {
+    if (this.order && columns[this.order.column]?.title !== this.columns[this.order.column].title)
+      this.order = undefined;
+    this.columns = columns;
+    // Without a place for the focus, the next key would reach the notebook.
+    if (this.table.contains(document.activeElement)) this.filter.focus({ preventScroll: true });
+    const heads = columns.map(({ title, numeric, hint, width }, i) =>
+      h(
+        "th",
+        { scope: "col", class: numeric && "sw-number", style: width && `width: ${width}px` },
+        h("button", { type: "button", class: "sw-short", title: hint ?? title, onclick: () => this.sortBy(i) }, title),
+      ),
+    );
+    this.head.replaceChildren(...heads);
+    const width = columns.reduce((all, column) => all + (column.width ?? column.least ?? TEXT_WIDTH), 0);
+    this.table.style.minWidth = `${width}px`;
+    for (const { element } of this.lines.splice(0)) element.remove();
+  }
+
   update(rows: readonly Row[] = this.rows): void {
-    const { columns, empty = "There are no rows." } = this.options;
+    const { under, empty = "There are no rows." } = this.options;
     this.rows = rows;
-    this.shown = arranged(rows, columns, this.filter.value, this.order);
+    const found = arranged(rows, this.columns, this.filter.value, this.order);
+    if (under) this.tops = new Set(found);
+    this.shown = under ? found.flatMap((row) => [row, ...under(row)]) : found;
     const direction = this.order?.descending ? "descending" : "ascending";
-    for (const [i, head] of this.heads.entries())
+    for (const [i, head] of [...this.head.children].entries())
       setAttribute(head, "aria-sort", i === this.order?.column && direction);
     setAttribute(this.table, "aria-rowcount", this.shown.length + 1);
-    setText(this.counter, this.filter.value ? `${this.shown.length} of ${rows.length}` : "");
+    setText(this.counter, this.filter.value ? `${found.length} of ${rows.length}` : "");
     setText(this.none, rows.length ? "No row matches the filter." : empty);
     setVisible(this.none, !this.shown.length);
     this.draw();
@@ -181,7 +199,7 @@ export class Table<Row> {
 
   /** A third click on a column brings back the order in which the rows were given. */
   private sortBy(column: number): void {
-    const descending = Boolean(this.options.columns[column].numeric);
+    const descending = Boolean(this.columns[column].numeric);
     if (this.order?.column !== column) this.order = { column, descending };
     else this.order = this.order.descending === descending ? { column, descending: !descending } : undefined;
     this.rearrange();
@@ -215,8 +233,9 @@ export class Table<Row> {
   }
 
   private addLine(place: number) {
-    const { columns, onSelect, selected, trouble } = this.options;
-    const cells = columns.map((column, i) => {
+    const { onSelect, selected, trouble, under, across } = this.options;
+    const wide = h("td", { colspan: this.columns.length - 1 });
+    const cells = this.columns.map((column, i) => {
       const inner = column.cell?.();
       const tag = i === 0 ? "th" : "td";
       const scope = i === 0 && "row";
@@ -231,10 +250,20 @@ export class Table<Row> {
     const update = (row: Row) => {
       setAttribute(element, "aria-current", selected?.(row) && "true");
       setAttribute(element, "data-trouble", trouble?.(row));
-      for (const { column, inner, box } of cells) {
-        if (inner) inner.update(row);
-        else setLongText(box, textOf(column, row));
-        setAttribute(box, "data-trouble", column.trouble?.(row));
+      const isUnder = Boolean(under) && !this.tops.has(row);
+      const said = across?.(row) ?? "";
+      setAttribute(element, "data-under", isUnder);
+      setLongText(wide, said);
+      if (Boolean(said) !== Boolean(wide.parentNode)) {
+        for (const box of [...element.children].slice(1)) box.remove();
+        element.append(...(said ? [wide] : cells.slice(1).map(({ box }) => box)));
+      }
+      for (const { column, inner, box } of said ? cells.slice(0, 1) : cells) {
+        const isBlank = isUnder && !column.under;
+        if (inner) setAttribute(inner.element, "hidden", isBlank);
+        if (!inner) setLongText(box, isBlank ? "" : textOf(column, row));
+        else if (!isBlank) inner.update(row);
+        setAttribute(box, "data-trouble", !isBlank && column.trouble?.(row));
       }
     };
     return { element, update };
@@ -251,7 +280,8 @@ export class Table<Row> {
     const beside = sideways && besideFocus(this.lines[place].element, sideways);
     if (move) this.focus(Math.max(0, Math.min(this.shown.length - 1, this.first + place + move)));
     else if (beside) beside.focus();
-    else if (event.key === "Enter" || event.key === " ") this.lines[place].element.click();
+    else if (event.key === "Enter" || event.key === " ")
+      (event.target as HTMLElement).closest<HTMLElement>("button, tr")?.click();
     else return;
     event.preventDefault();
   }
@@ -263,9 +293,9 @@ export class Table<Row> {
   }
 }
 
-/** A row and its links, in the order in which the arrow keys reach them. */
+/** A row, its buttons and its links, in the order in which the arrow keys reach them. */
 function stopsIn(row: HTMLElement): HTMLElement[] {
-  return [row, ...row.querySelectorAll<HTMLElement>("[role=link]")];
+  return [row, ...row.querySelectorAll<HTMLElement>("[role=link], button[tabindex]:not([hidden])")];
 }
 
 function besideFocus(row: HTMLElement, step: number): HTMLElement | undefined {

@@ -8,6 +8,8 @@ const LARGEST = 2.5;
 
 export class Camera {
   scale = 1;
+  /** Whether the user has moved the view since it was last put somewhere for them. */
+  isMoved = false;
   /** The scale of the first view. */
   private readable = 1;
   private middle: Point = { x: 0, y: 0 };
@@ -34,7 +36,9 @@ export class Camera {
   /** Show as much as is readable around `start`. If only the paper changes, the user's view stays. */
   frame(paper: Paper, start: Box): void {
     const isSame = paper.placed === this.drawing;
-    const middle = isSame && !this.seesAll ? this.middle : centre(start);
+    // The top of the view stays when the window gets higher or lower, so that no card moves on the paper.
+    const grown = (paper.height - this.paper.height) / this.scale;
+    const middle = isSame && !this.seesAll ? { ...this.middle, y: this.middle.y + grown / 2 } : centre(start);
     const isSteered = isSame && this.scale !== this.readable;
     this.paper = paper;
     this.drawing = paper.placed;
@@ -45,6 +49,7 @@ export class Camera {
 
   fit(): void {
     this.zoom(0);
+    this.isMoved = false;
   }
 
   /** Zoom so that the point `at` of the paper stays where it is. */
@@ -57,6 +62,7 @@ export class Camera {
 
   /** Move the view by pixels of the paper. */
   pan(x: number, y: number): void {
+    this.isMoved = true;
     this.lookAt({ x: this.middle.x + x / this.scale, y: this.middle.y + y / this.scale });
   }
 

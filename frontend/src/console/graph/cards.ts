@@ -1,11 +1,10 @@
 // The card of a node, or of a folded group. That shows the node in it which needs attention most.
 
 import { setAttribute, svg } from "../parts/dom.js";
-import { counted, percent, shortCount } from "../parts/format.js";
+import { counted, percent } from "../parts/format.js";
 import { OK_UP_TO, toneOf, workOf } from "../parts/tones.js";
-import { matchText } from "../run/figures.js";
+import { holderOf, largest, matchText } from "../run/figures.js";
 import { editOf, findingsAt, isAlarming } from "../run/findings.js";
-import { sum } from "../run/frames.js";
 import type { NodeState } from "../run/store.js";
 import { face } from "./face.js";
 import type { Figure, Setting } from "./figure.js";
@@ -58,13 +57,8 @@ export function cardFigure(setting: Setting, index: number): CardFigure {
     return loss?.advice ? (store.last?.late[node] ?? 0) : 0; // a loss that is cured has no advice
   };
   const losesItems = (node: number) => (unguarded.has(node) && refusedBy(node) > 0) || lateDroppedBy(node) > 0;
-  const refusalsText = () => {
-    const late = sum(nodes.map(lateDroppedBy));
-    // A tag counts its own items.
-    const refused = sum(nodes.filter((node) => !hasErrorTag || unguarded.has(node)).map(refusedBy));
-    if (late) return `${shortCount(late)} late`;
-    return refused ? `${shortCount(refused)} refused` : "";
-  };
+  const untagged = nodes.filter((node) => !hasErrorTag || unguarded.has(node)); // a tag counts its own items
+  const refusalsText = () => flow.refusals("late", nodes.filter(lateDroppedBy)) || flow.refusals("errors", untagged);
   const worstFirst = () =>
     nodes
       .map((node) => {
@@ -96,7 +90,9 @@ export function cardFigure(setting: Setting, index: number): CardFigure {
       const { tone, word: work } = toneOf(state);
       const hasFailed = tone === "failed";
       const isExchangeSlow = group && flow.slowNodes.length > 0 && flow.slowNodes.every((each) => nodes.includes(each));
-      const mark = hasFailed ? "" : state.mark || (isExchangeSlow ? "slow exchange" : "");
+      const holder = selection.mode === "Progress" ? nodes.find((each) => named(each) === holderOf(store)) : undefined;
+      const marks = [state.mark, isExchangeSlow && "slow exchange", holder !== undefined && "holds back"];
+      const mark = (!hasFailed && marks.find(Boolean)) || "";
       const alarms = state.alarms || (isExchangeSlow && isAlarming(store.summary, null, "slow exchange"));
       figure.trouble = alarms ? "low" : null;
       if (hasFailed) figure.trouble = "high";
@@ -115,23 +111,31 @@ export function cardFigure(setting: Setting, index: number): CardFigure {
       if (!numbers) return setAttribute(element, "aria-description", null);
 
       const others = notables > 1 ? ` +${notables - 1}` : "";
-      const notable = notables ? named(node) + others : editedNodes()[0];
+      const { reading } = flow;
+      const ranks = reading ? nodes.map((each) => reading.rank(store, each)) : [];
+      // A folded card has the figure of the node that it names.
+      const subject = notables ? node : (holder ?? nodes[largest(ranks)]);
+      const notable = subject === undefined ? editedNodes()[0] : named(subject) + others;
       const inside = group ? (notable ?? contents) : "";
-      const matches = group ? "" : matchText(store, node);
+      const matches = group || reading ? "" : matchText(store, node);
+      const [said, detail] =
+        reading && ranks.some((rank) => rank >= 0) ? reading.texts(store, subject, nodes) : ["", ""];
       setAttribute(
         element,
         "aria-description",
-        [kind, ...within, inside, matches, mark, work, edited].filter(Boolean).join(", "),
+        [kind, ...within, inside, matches, mark, ...(reading ? [said, detail] : [work]), edited]
+          .filter(Boolean)
+          .join(", "),
       );
       texts.write({
         inside,
         kind: group && hasFailed ? work : kind,
         matches,
         mark,
-        refusals: hasFailed && (group || placed.style.notes === 1) ? "" : refusalsText(),
-        speed: rates.map((ports) => flow.short(ports)).join(" → "),
-        work,
-        isWorkNotable: tone !== "ok" && (hasFailed || state.cut || !(state.over || state.paused)),
+        refusals: reading || (hasFailed && (group || placed.style.notes === 1)) ? "" : refusalsText(),
+        speed: reading ? said : rates.map((ports) => flow.short(ports)).join(" → "),
+        work: reading && !hasFailed ? detail : work,
+        isWorkNotable: hasFailed || Boolean(reading) || (tone !== "ok" && (state.cut || !(state.over || state.paused))),
       });
     },
   };

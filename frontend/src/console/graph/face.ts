@@ -1,6 +1,6 @@
 // The texts on a card: its name, and below it as much as the card has room for.
 
-import { setAttribute, setText, svg } from "../parts/dom.js";
+import { setAttribute, svg } from "../parts/dom.js";
 import type { Setting } from "./figure.js";
 import { LINE, TAG_HEIGHT } from "./layout/sizes.js";
 import { NOTE, STRONG } from "./lettering.js";
@@ -18,8 +18,9 @@ export interface Facts {
   /** Such as "refused items" or "bottleneck". */
   mark: string;
   refusals: string;
+  /** The rate, or the figure of another mode. */
   speed: string;
-  /** Such as "37 % busy". */
+  /** Such as "37 % busy", or what goes with that figure. */
   work: string;
   /** Whether `work` says more than the kind does. */
   isWorkNotable: boolean;
@@ -52,12 +53,14 @@ export function face({ shape, placed, lettering }: Setting, card: number) {
 
   const writeInTwoLines = (facts: Facts) => {
     const beside = room - SPACE - lettering.width(facts.refusals, NOTE);
-    const about = facts.mark || facts.matches || facts.kind;
-    const showsRefusals = facts.refusals && (!facts.mark || fits(facts.mark, beside));
-    setText(refusals, showsRefusals ? facts.refusals : "");
     const rest = room - SPACE - lettering.write(speed, facts.speed, group ? NOTE : STRONG, room);
+    const hasRoom = fits(facts.work, 1.2 * rest);
+    const about =
+      facts.mark || facts.matches || (!hasRoom && !group && facts.isWorkNotable && facts.work) || facts.kind;
+    const showsRefusals = facts.refusals && (!facts.mark || fits(facts.mark, beside));
+    lettering.write(refusals, showsRefusals ? facts.refusals : "", NOTE, room);
     if (group) lettering.write(inside, facts.inside, NOTE, room);
-    else lettering.write(work, facts.work, NOTE, rest);
+    else lettering.write(work, hasRoom ? facts.work : "", NOTE, rest);
     return lettering.write(note, showsRefusals && !fits(about, beside) ? "" : about, NOTE, room);
   };
   const writeInOneLine = (facts: Facts) => {

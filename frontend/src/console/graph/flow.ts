@@ -1,11 +1,16 @@
 // How much flows where at the moment that is shown: rates in a running graph, and totals in one that stands still.
+// In the other modes, a `reading` takes the place of these.
 
-import { count, counted, inSpan, rate } from "../parts/format.js";
+import { count, counted, inSpan, rate, shortCount } from "../parts/format.js";
 import { joined, type Words } from "../parts/names.js";
+import type { Mode } from "../parts/selection.js";
+import { errorSpeed } from "../run/figures.js";
+import { sum } from "../run/frames.js";
 import { nodeOf } from "../run/port_names.js";
 import { speedText } from "../run/speed.js";
 import type { Store } from "../run/store.js";
 import { endsOf } from "./groups.js";
+import { READINGS, type Reading } from "./readings.js";
 
 /** How much busier an edge must be to take the mark over. Without this the mark would jump along a chain. */
 const CLEARLY = 1.15;
@@ -24,8 +29,9 @@ export class Flow {
   step: Record<string, number> | null = null;
   /** The nodes on the way of that step, each with the number of edges that lead to it. */
   way = new Map<string, number>();
-  private totals = false;
-  private readonly ends: number[][];
+  reading: Reading | undefined;
+  totals = false;
+  readonly ends: number[][];
   /** By edge: the index of the port that it leaves; -1 if the run tells of none. */
   readonly senders: number[];
 
@@ -37,14 +43,15 @@ export class Flow {
     this.senders = edges.map(({ source }) => outputs.get(source) ?? -1);
   }
 
-  read(): void {
+  read(mode: Mode): void {
     const { store } = this;
+    this.reading = READINGS[mode];
     this.totals = store.over || store.summary.state === "paused";
     const amounts = this.names.map((_, edge) => this.onEdge(edge));
     this.most = Math.max(0, ...amounts);
     this.slow = this.names.indexOf(store.summary.slow_edge ?? "");
     this.slowNodes = this.ends[this.slow] ?? [];
-    if (this.most === 0 || store.summary.slowest || this.slow >= 0) this.busiest = -1;
+    if (this.reading || this.most === 0 || store.summary.slowest || this.slow >= 0) this.busiest = -1;
     else if (this.totals || this.most > CLEARLY * (amounts[this.busiest] ?? 0))
       this.busiest = amounts.indexOf(this.most);
     const lastStep: Flow["step"] = store.step?.flowed ?? null;
@@ -74,6 +81,15 @@ export class Flow {
     return total < 1e6 ? count(total) : rate(total);
   }
 
+  /** Such as "73 errors/s". Without a rate, and in a graph that stands still, it is their number. */
+  refusals(counter: "errors" | "late", nodes: number[]): string {
+    const total = sum(nodes.map((node) => this.store.last?.[counter][node] ?? 0));
+    if (!total) return "";
+    const lately = this.totals ? 0 : errorSpeed(this.store, counter, nodes).rate;
+    if (lately > 0) return inSpan(lately).join(` ${counter}/`);
+    return `${shortCount(total)} ${counter === "late" ? "late" : "refused"}${this.totals ? "" : " in all"}`;
+  }
+
   long(amount: number): string {
     return this.totals ? counted(amount, "item") : inSpan(amount).join(" items/");
   }
@@ -95,10 +111,16 @@ export class Flow {
           ", ",
         ),
       ];
+    if (this.reading) return this.reading.caption(this.store);
     if (summary.slowest) return ["Bottleneck: ", { node: summary.slowest }];
     if (this.slow >= 0) return ["Bottleneck: the exchange between shards, ", ...between(this.slow)];
     if (this.busiest < 0) return this.totals ? "No item has moved." : "No items flow now.";
-    return ["Busiest edge: ", ...between(this.busiest), `, ${this.long(this.onEdge(this.busiest))}`];
+    return [
+      this.totals ? "Counts and shares are in all. " : "",
+      "Busiest edge: ",
+      ...between(this.busiest),
+      `, ${this.long(this.onEdge(this.busiest))}`,
+    ];
   }
 
   private wayOf(step: Record<string, number>): Map<string, number> {

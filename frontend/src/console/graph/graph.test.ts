@@ -33,7 +33,7 @@ test("branches are parallel if they begin and end alike, and an error port begin
 
 const unfolded = (outline: Outline) => shapeOf(outline, groupsOf(outline), []);
 const chain = (nodes: number) => graph(Array.from({ length: nodes }, (_, i) => `n${i}`).join(" "));
-const inCell = (outline: Outline, width: number) => paperFor(unfolded(outline), { width, height: 0 }, false);
+const inCell = (outline: Outline, width: number) => paperFor(unfolded(outline), { width, height: 0 }, Infinity);
 
 function atFirst(outline: Outline) {
   const groups = groupsOf(outline);
@@ -106,11 +106,11 @@ test.each([
 
 test("a scroll bar that appears moves no card", () => {
   const before = inCell(fan(12), 850);
-  expect(paperFor(unfolded(fan(12)), { width: 835, height: 0 }, false, before).placed).toBe(before.placed);
+  expect(paperFor(unfolded(fan(12)), { width: 835, height: 0 }, Infinity, before).placed).toBe(before.placed);
 });
 
 test("in a tab the drawing takes the height that it is given, and grows", () => {
-  const paper = paperFor(unfolded(flights), { width: 1600, height: 700 }, false);
+  const paper = paperFor(unfolded(flights), { width: 1600, height: 700 }, Infinity);
   expect(paper.height).toBe(700);
   expect(paper.scale).toBeGreaterThan(inCell(flights, 1600).scale);
 });

@@ -61,6 +61,7 @@ export class Overview {
   }
 
   private steer({ clientX, clientY }: PointerEvent): void {
+    this.camera.isMoved = true;
     this.camera.lookAt(new DOMPoint(clientX, clientY).matrixTransform(this.map.getScreenCTM()?.inverse()));
   }
 }

@@ -5,6 +5,7 @@ import { h, type Part, setAttribute, setStyle, setText, setVisible, svg } from "
 import { counted } from "../parts/format.js";
 import { linkWriter, plain, type Writer } from "../parts/names.js";
 import type { Selected, Selection } from "../parts/selection.js";
+import { alarms } from "../run/findings.js";
 import type { Store } from "../run/store.js";
 import { Camera } from "./camera.js";
 import { finder } from "./finder.js";
@@ -19,8 +20,10 @@ import { type Shape, shapeOf } from "./shape.js";
 
 const ZOOM = 1.3;
 const PAN = 80; // pixels
-/** In a tab of its own, the drawing leaves so many pixels for the bar of the tabs below it. */
-const BELOW = 40;
+/** In a tab of its own, the drawing leaves so many pixels for its caption. */
+const BELOW = 28;
+/** Pixels of the screen that JupyterLab's bars and a cell of one line take. */
+const AROUND = 180;
 const ARROWS: Record<string, [number, number]> = {
   ArrowLeft: [-1, 0],
   ArrowRight: [1, 0],
@@ -29,9 +32,9 @@ const ARROWS: Record<string, [number, number]> = {
 };
 const KEYS = "Arrows move between nodes, ports and edges, and pan with Shift. Enter opens one. C folds or unfolds.";
 
-export function graphPanel(store: Store, selection: Selection): Part {
+export function graphPanel(store: Store, selection: Selection): Part & { tools: HTMLElement } {
   const panel = new GraphPanel(store, selection);
-  return { element: panel.element, update: () => panel.update(), close: () => panel.close() };
+  return { element: panel.element, tools: panel.tools, update: () => panel.update(), close: () => panel.close() };
 }
 
 function tool(text: string, label: string, hint: string, onclick: () => void) {
@@ -44,6 +47,7 @@ function tool(text: string, label: string, hint: string, onclick: () => void) {
 
 class GraphPanel {
   readonly element: HTMLElement;
+  readonly tools: HTMLElement;
   private readonly camera = new Camera(() => this.draw());
   private readonly overview = new Overview(this.camera);
   private readonly drawing = svg("svg", { class: "sw-drawing", role: "group", "aria-description": KEYS });
@@ -54,6 +58,8 @@ class GraphPanel {
     class: "sw-button",
     onclick: () => this.setFolded(this.isAllFolded() ? [] : this.mainGroups),
   });
+  private readonly fitAll = tool("Fit", "Fit the whole graph", "0; again to go back", () => this.fit());
+  private readonly listening = new AbortController();
   // In the next frame, because a new height inside the observer's callback is reported as an error.
   private readonly resizes = new ResizeObserver(() => requestAnimationFrame(() => this.resize()));
   private readonly finder: ReturnType<typeof finder>;
@@ -66,14 +72,18 @@ class GraphPanel {
   private sheet: Paper | undefined;
   private scene: Scene | null = null;
   private room = { width: 0, height: 0 };
-  private tabHeight = 0;
-  /** Whether the user has asked for all of a drawing that is very high. */
+  /** The height at which the drawing ends with the screen. */
+  private highest = 0;
+  private outer: Element | null = null;
+  /** Whether the user has asked for all of a drawing that is higher. */
   private isWhole = false;
   private chosen: Selected | null = null;
   private found = new Set<number>();
   /** The node that stays in view when the layout changes. */
   private anchor = 0;
   private hasShownFailure = false;
+  /** The worst incident and the moment for which its root was last brought into view. */
+  private shown: { incident?: string; moment: number | null } = { moment: null };
 
   constructor(
     private readonly store: Store,
@@ -91,17 +101,16 @@ class GraphPanel {
       (found, current) => this.mark(found, current),
       (node) => this.open(node),
     );
-    const tools = h(
+    this.tools = h(
       "div",
       { class: "sw-graph-tools" },
       this.finder.element,
       this.groups.length > 0 && this.foldAll,
       tool("−", "Zoom out", "-, or Ctrl and the wheel", () => this.camera.zoom(1 / ZOOM)),
       tool("+", "Zoom in", "+, or Ctrl and the wheel", () => this.camera.zoom(ZOOM)),
-      tool("Fit", "Fit the whole graph", "0", () => this.fit()),
+      this.fitAll,
     );
-    const bar = h("div", { class: "sw-graph-bar" }, this.caption, tools);
-    this.element = h("section", { class: "sw-graph", "aria-label": "Graph" }, bar, this.paper);
+    this.element = h("div", { class: "sw-graph" }, this.paper, this.caption);
     const size = `${counted(topology.nodes.length, "node")}, ${counted(topology.edges.length, "edge")}`;
     setAttribute(this.drawing, "aria-label", `graph ${topology.graph}: ${size}`);
     this.drawing.addEventListener("keydown", (event) => {
@@ -110,47 +119,56 @@ class GraphPanel {
     });
     followPointer(this.drawing, this.camera);
     this.resizes.observe(this.paper);
+    addEventListener("resize", () => this.resize(), { signal: this.listening.signal });
   }
 
   update(): void {
-    this.flow.read();
+    this.flow.read(this.selection.mode);
     const caption = this.flow.caption();
     this.write(this.caption, caption);
     setAttribute(this.caption, "title", plain(caption));
     if (!this.scene) this.resize();
     if (this.scene && !this.hasShownFailure) this.showFailure();
+    if (this.scene) this.showRoot();
     this.draw();
     if (this.chosen !== this.selection.current) this.follow();
   }
 
   close(): void {
     this.resizes.disconnect();
+    this.listening.abort();
   }
 
   private draw(): void {
     if (!this.scene) return;
     this.scene.update(this.found);
     setAttribute(this.drawing, "data-pans", !this.camera.seesAll);
+    setAttribute(this.fitAll, "aria-pressed", String(this.isWhole && this.camera.seesAll));
     if (this.sheet?.hasMap) this.overview.update(this.scene);
   }
 
   private resize(): void {
     const width = this.paper.clientWidth;
+    if (width === 0) return;
     const tab = this.element.closest("[data-sw-fill]");
-    const tabHeight = tab?.clientHeight ?? 0;
-    if (width === 0 || (width === this.room.width && tabHeight === this.tabHeight)) return;
-    if (tab) this.resizes.observe(tab);
-    const above = tab ? this.paper.getBoundingClientRect().top - tab.getBoundingClientRect().top + tab.scrollTop : 0;
-    this.tabHeight = tabHeight;
-    this.room = { width, height: Math.max(0, Math.floor(tabHeight - above - BELOW)) };
+    const outer = tab ?? this.element.closest(".sw-console") ?? this.element;
+    if (outer !== this.outer) this.resizes.observe(outer); // it also tells when the strip above grows
+    this.outer = outer;
+    const above = this.paper.getBoundingClientRect().top - outer.getBoundingClientRect().top + outer.scrollTop;
+    // An output in a frame of its own is as high as its content, so that says nothing about the screen.
+    const screenHeight = self === top ? innerHeight : 0.85 * screen.height;
+    const highest = Math.floor((tab ? tab.clientHeight - BELOW : screenHeight - AROUND) - above);
+    if (width === this.room.width && highest === this.highest) return;
+    this.highest = highest;
+    this.room = { width, height: tab ? Math.max(0, highest) : 0 };
     this.layOut();
-    if (this.chosen) this.scene?.reveal(this.anchor);
+    if (this.chosen || !this.camera.isMoved) this.scene?.reveal(this.anchor);
   }
 
   private layOut(): void {
     if (this.room.width === 0) return;
     const { store, selection, flow, shape, camera, groups } = this;
-    this.sheet = paperFor(shape, this.room, this.isWhole, this.sheet);
+    this.sheet = paperFor(shape, this.room, this.isWhole ? Infinity : this.highest, this.sheet);
     const { placed, height, hasMap } = this.sheet;
     const before = this.scene;
     const hadFocus = this.drawing.matches(":focus-within");
@@ -168,11 +186,11 @@ class GraphPanel {
     if (hadFocus && this.scene !== before) this.scene?.focus(this.anchor, before?.focused);
   }
 
-  /** Show everything. The paper grows if it must, so that the names stay readable. */
+  /** Show everything. The paper grows if it must, so that the names stay readable. The second time it shrinks again. */
   private fit(): void {
-    this.isWhole = true;
+    this.isWhole = this.isWhole ? !this.camera.seesAll : Boolean(this.sheet?.hasMap);
     this.layOut();
-    this.camera.fit();
+    if (!this.sheet?.hasMap) this.camera.fit();
     this.element.scrollIntoView({ block: "nearest" });
   }
 
@@ -180,7 +198,6 @@ class GraphPanel {
     this.folded = groups;
     this.shape = shapeOf(this.store.topology, this.groups, groups);
     this.sheet = undefined;
-    this.isWhole = false;
     this.layOut();
   }
 
@@ -214,12 +231,27 @@ class GraphPanel {
     if (node >= 0) this.show(node);
   }
 
+  /** Pan to where a new worst incident began. In the present, a view that the user has moved or works in stays. */
+  private showRoot(): void {
+    const { summary, moment, topology } = this.store;
+    const worst = alarms(summary).find(({ node }) => node);
+    const hasTravelled = moment !== this.shown.moment;
+    if (!hasTravelled && worst?.id === this.shown.incident) return;
+    this.shown = { incident: worst?.id, moment };
+    const root = topology.nodes.findIndex(({ name }) => name === worst?.node);
+    if (root < 0 || (!hasTravelled && (this.camera.isMoved || this.selection.current))) return;
+    this.anchor = root;
+    this.camera.isMoved = false;
+    this.scene?.reveal(root);
+  }
+
   /** Show what was chosen elsewhere, by a link or in a table. What was chosen in the drawing is in view already. */
   private follow(): void {
     this.chosen = this.selection.current;
     const node = this.store.topology.nodes.findIndex(({ name }) => name === this.selection.node);
     if (node < 0) return;
     this.anchor = node;
+    if (this.selection.isLink) this.camera.isMoved = false;
     if (this.selection.isLink) this.show(node)?.scrollIntoView({ block: "nearest" });
     else if (!this.drawing.matches(":focus-within")) this.scene?.reveal(node);
   }

@@ -1,10 +1,12 @@
 // Wires, which are heavier the more they carry; the tags that stand for some; and the ports at their ends.
 
 import { setAttribute, setText, svg } from "../parts/dom.js";
-import { count, counted, shortCount } from "../parts/format.js";
+import { count, counted, percent, shortCount } from "../parts/format.js";
+import { filledOf } from "../run/figures.js";
 import { isAlarming } from "../run/findings.js";
 import { sum } from "../run/frames.js";
 import { nodeOf } from "../run/port_names.js";
+import { speedText } from "../run/speed.js";
 import type { Figure, Setting } from "./figure.js";
 import { around } from "./geometry.js";
 import type { Point } from "./layout/blocks.js";
@@ -87,7 +89,15 @@ function line({ store, flow, shape, placed, lettering }: Setting, index: number,
     const waiting = total(all, (edge) => store.last?.queued[edge]);
     if (stepped) return `+${shortCount(stepped)}`;
     if (isRoomy && !flow.step && merged.length === 1 && all.includes(flow.busiest)) return "busiest";
-    return waiting ? shortCount(waiting) : "";
+    if (!waiting) return "";
+    return flow.reading?.showsFill
+      ? percent(Math.max(...all.map((edge) => filledOf(store, edge))))
+      : shortCount(waiting);
+  };
+  const load = () => {
+    const { reading, ends } = flow;
+    if (!reading) return total(edges, (edge) => flow.onEdge(edge)) / (flow.most || 1);
+    return Math.max(...edges.map((edge) => Math.max(0, reading.weight(store, edge, ends[edge][0])) || 0));
   };
   let step = flow.step;
   let weight = 0;
@@ -95,7 +105,7 @@ function line({ store, flow, shape, placed, lettering }: Setting, index: number,
     box: near({ x, y }),
     bounds: around(way),
     update(numbers) {
-      const wanted = 1 + 1.75 * Math.sqrt(Math.min(1, total(edges, (edge) => flow.onEdge(edge)) / (flow.most || 1)));
+      const wanted = 1 + 1.75 * Math.sqrt(Math.min(1, load()));
       if (Math.abs(wanted - weight) > 0.3) weight = wanted; // smaller changes would make lines flicker
       setAttribute(stroke, "stroke-width", weight);
       if (numbers) lettering.write(queued, text(), NOTE, isRoomy ? COUNT_WIDTH + 10 : COUNT_WIDTH - 2);
@@ -106,7 +116,7 @@ function line({ store, flow, shape, placed, lettering }: Setting, index: number,
   };
 }
 
-/** A line at the foot of the sender's card, with the name of the target and the number of items so far. */
+/** A line at the foot of the sender's card, with the name of the target and the recent rate, or else the total. */
 function tag({ store, flow, shape, placed, lettering }: Setting, index: number, element: SVGGElement): Body {
   const { edges, from, to } = shape.wires[index];
   const { padding } = placed.style;
@@ -129,7 +139,9 @@ function tag({ store, flow, shape, placed, lettering }: Setting, index: number, 
     update(numbers) {
       if (!numbers) return;
       const sent = store.total(ports);
-      const text = sent ? shortCount(sent) : "";
+      const speed = store.speed(ports);
+      const inAll = sent ? `${shortCount(sent)}${flow.totals ? "" : " in all"}` : "";
+      const text = !flow.totals && speed.rate > 0 ? speedText(speed) : inAll;
       setText(items, text);
       lettering.write(
         target,

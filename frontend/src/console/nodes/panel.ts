@@ -1,130 +1,104 @@
-// The tab Nodes: how much each node gets and passes on, how long it works, and how much it remembers.
+// The tab Nodes: a row for each node, with the columns of the chosen mode.
 
-import { barCell, type Cell, Table } from "../../shared/table.js";
-import { linkCell, pictured } from "../parts/cells.js";
-import { h, type Part, setAttribute, setText } from "../parts/dom.js";
-import { apart, bytes, elapsed, percent, rate, shortCount } from "../parts/format.js";
-import type { Selection } from "../parts/selection.js";
-import { rateCell, sparkline } from "../parts/sparkline.js";
-import { signal, stateText } from "../run/figures.js";
-import { isAlarming } from "../run/findings.js";
+import "./nodes.css";
+import { type Cell, type Column, Table } from "../../shared/table.js";
+import { linkCell } from "../parts/cells.js";
+import { button, h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
+import { capital, counted } from "../parts/format.js";
+import { linkWriter, naming, plain, portWords, type Words } from "../parts/names.js";
+import type { Mode, Selection } from "../parts/selection.js";
+import { portOf } from "../run/port_names.js";
 import { speedText } from "../run/speed.js";
 import type { Store } from "../run/store.js";
+import { columnsOf } from "./columns.js";
+import { nodeRows, type Row, rowsUnder } from "./rows.js";
+import { bottleneckIn, heldBy } from "./sentences.js";
+import { endText } from "./servers.js";
 
-export function nodesPanel(store: Store, selection: Selection): Part {
-  const { nodes } = store.topology;
-  const inputs = nodes.map(({ role }, node) => store.portsOf(node, role === "source" ? "out" : "in"));
-  const busy = (node: number) => store.share("busy", node);
-  const passed = (node: number) => {
-    const judged = signal(store, "passed", node);
-    if (judged >= 0 || nodes[node].role !== "step") return judged;
-    return store.total(store.mainPorts[node]) / store.total(inputs[node]);
+const SENTENCES: Partial<Record<Mode, (store: Store) => Words>> = { Backpressure: bottleneckIn, Progress: heldBy };
+
+/** With `fixed`, it does not follow the switch. */
+export function nodesPanel(store: Store, selection: Selection, fixed?: Mode): Part {
+  const rows = nodeRows(store);
+  const mode = () => fixed ?? selection.mode;
+  const opened = new Set<number>();
+  const open = (nodes: number[], isOpen: boolean) => {
+    for (const node of nodes) opened[isOpen ? "add" : "delete"](node);
+    update();
   };
-  const found =
-    (...causes: string[]) =>
-    (node: number) =>
-      isAlarming(store.summary, nodes[node].name, ...causes);
-  const makeName = linkCell<number>(store, selection, (node) => ({ node: nodes[node].name }));
-  const table = new Table<number>({
-    label: "Nodes",
-    onSelect: (node) => selection.toggle(node),
-    selected: (node) => selection.has(node),
-    columns: [
-      {
-        title: "Node",
-        least: 146,
-        value: (node) => nodes[node].name,
-        text: (node) => `${nodes[node].name} ${nodes[node].kind}`,
-        cell: () => nameCell(store, makeName()),
-      },
-      {
-        title: "In",
-        hint: "the rate at which it gets items, or a source reads them; after the end, their number",
-        numeric: true,
-        width: 70,
-        value: (node) => (store.over ? store.total(inputs[node]) : store.speed(inputs[node]).rate),
-        text: (node) => (store.over ? shortCount(store.total(inputs[node])) : speedText(store.speed(inputs[node]))),
-      },
-      {
-        title: "Last 2 min",
-        numeric: true,
-        width: 76,
-        value: (node) => store.pace(inputs[node]),
-        cell: rateCell(store, (node) => inputs[node]),
-      },
-      {
-        title: "Passed on",
-        hint: "the share that a filter has lately passed or a join matched; of other steps, items out for each item in",
-        numeric: true,
-        width: 72,
-        value: passed,
-        text: (node) => shareText(passed(node)),
-        trouble: found("refused items", "no matches", "collapsed yield", "changed share"),
-      },
-      {
-        title: "Busy",
-        hint: "the share of its slots, or of the time, that it uses",
-        numeric: true,
-        width: 94,
-        value: busy,
-        cell: pictured((node) => percent(busy(node)), barCell(busy)),
-        trouble: found("slow node"),
-      },
-      {
-        title: "Call, p50 / p99",
-        hint: "how long its work on an item took in the last minute: the median and the 99th percentile",
-        numeric: true,
-        width: 108,
-        value: (node) => signal(store, "callP99", node),
-        text: (node) => callText(store, node),
-      },
-      {
-        title: "State",
-        hint: "what it remembers, the estimated size, and its last two minutes; ↗ means steady growth",
-        numeric: true,
-        width: 196,
-        value: (node) => signal(store, "bytes", node),
-        cell: () => stateCell(store),
-        trouble: found("growing state", "near limit"),
-      },
-    ],
+  const openAll = button("", "open-rows", () => open([...rows.keys()], !opened.size));
+  const note = h("p", { class: "sw-sentence" });
+  const why = h("p", { class: "sw-split-note" });
+  const write = linkWriter(store, selection);
+  const names: Column<Row> = {
+    title: "Node",
+    least: 170,
+    under: true,
+    value: ({ name }) => name,
+    text: ({ name, node }) => `${name} ${store.topology.nodes[node].kind}`,
+    cell: () => nameCell(store, selection, opened, open),
+  };
+  const chosenBy = ({ kind, name }: Row) => ({ kind: kind === "server" ? "node" : kind, name }) as const;
+  const table = new Table<Row>({
+    label: fixed ?? "Nodes",
+    columns: [names],
+    note: h("div", { class: "sw-nodes-note" }, note, openAll),
+    under: (row) => (opened.has(row.node) ? rowsUnder(store, row, mode()) : []),
+    across({ kind, node, ports }) {
+      if (kind === "server") return endText(store, node);
+      if (kind !== "port" || mode() === "Throughput") return "";
+      return `${store.over ? "" : `${speedText(store.speed(ports))} · `}${counted(store.total(ports), "item")} in all`;
+    },
+    onSelect: (row) => selection.toggle(chosenBy(row)),
+    selected: ({ kind, name, node }) =>
+      kind === "node" ? selection.has(node) : kind !== "server" && selection.is(kind, name),
   });
-  return { element: table.element, update: () => table.update([...nodes.keys()]) };
+  let shown = "";
+  const update = () => {
+    const wanted = `${mode()} ${store.over} ${Object.keys(store.summary.ends ?? {}).length}`;
+    if (wanted !== shown) table.setColumns([names, ...columnsOf(store, mode())]);
+    shown = wanted;
+    table.update(rows);
+    setText(openAll, opened.size ? "Close all" : "Open all");
+    const said = SENTENCES[mode()]?.(store) ?? "";
+    write(note, said);
+    setAttribute(note, "title", plain(said) || null);
+    const split = mode() === "Progress" && store.summary.split;
+    write(why, split ? naming(`${capital(split.sentence)}.`, [split.source]) : "");
+    setVisible(why, Boolean(split));
+  };
+  // Below the table, so that its rows stay where they are when the sentence changes.
+  return { element: h("div", { class: "sw-nodes" }, table.element, why), update };
 }
 
-function shareText(share: number): string {
-  if (!Number.isFinite(share)) return "–";
-  return share >= 1.05 ? `× ${rate(share)}` : percent(share);
-}
-
-/** Such as "31 / 610 ms" or "80 ms / 2 s". */
-function callText(store: Store, node: number): string {
-  if (Number.isNaN(signal(store, "callP99", node))) return "–";
-  const median = elapsed(signal(store, "callMedian", node));
-  const p99 = elapsed(signal(store, "callP99", node));
-  const [figure, unit] = apart(median);
-  return `${unit === apart(p99)[1] ? figure : median} / ${p99}`;
-}
-
-function nameCell({ topology: { nodes } }: Store, name: Cell<number>): Cell<number> {
+function nameCell(
+  store: Store,
+  selection: Selection,
+  opened: Set<number>,
+  open: (nodes: number[], isOpen: boolean) => void,
+): Cell<Row> {
+  const words = ({ kind, name, ports }: Row): Words => {
+    if (kind === "node") return { node: name };
+    if (kind === "server") return "outside";
+    if (kind === "port") return store.ports[ports[0]].way === "in" ? `→ ${portOf(name)}` : `${portOf(name)} →`;
+    const [source, target] = name.split(" -> ");
+    return [...portWords(source), ` → ${portOf(target)}`];
+  };
+  let node = 0;
+  const onclick = (event: Event) => {
+    event.stopPropagation(); // the row would choose its node
+    open([node], !opened.has(node));
+  };
+  const opener = h("button", { type: "button", class: "sw-opener", tabindex: -1, onclick });
+  const name = linkCell(store, selection, words)();
   const kind = h("span", { class: "sw-node-kind" });
-  const update = (node: number) => {
-    name.update(node);
-    setText(kind, nodes[node].kind);
+  const update = (row: Row) => {
+    node = row.node;
+    name.update(row);
+    setText(kind, row.kind === "node" ? store.topology.nodes[node].kind : "");
+    setVisible(opener, row.kind === "node");
+    setAttribute(opener, "aria-expanded", String(opened.has(node)));
+    setAttribute(opener, "aria-label", `Details of ${row.name}`);
   };
-  return { element: h("span", {}, name.element, " ", kind), update };
-}
-
-function stateCell(store: Store): Cell<number> {
-  const words = h("span", { class: "sw-short" });
-  const spark = sparkline(store, "state");
-  const element = h("span", { class: "sw-pictured" }, words, spark.element);
-  const update = (node: number) => {
-    const text = stateText(store, node);
-    const growth = signal(store, "growth", node);
-    setText(words, growth > 0 ? `${text} ↗` : text || "–");
-    setAttribute(element, "title", growth > 0 ? `${text}; it grows by about ${bytes(growth)} an hour` : text);
-    spark.show(({ signals }) => signals.bytes[node], String(node));
-  };
-  return { element, update };
+  return { element: h("span", {}, opener, name.element, " ", kind), update };
 }

@@ -57,7 +57,9 @@ export class Selection {
   /** Go to a tab, to a mode of Nodes, or to a list of History. */
   goTo(place: string): void {
     const [tab, mode, list] = [named(TABS, place), named(MODES, place), named(LISTS, place)];
-    this.set(mode ? { tab: "Nodes", mode } : list ? { tab: "History", list } : { tab: tab ?? this.tab });
+    if (mode) this.set({ tab: "Nodes", mode });
+    else if (list) this.set({ tab: "History", list });
+    else if (tab) this.set({ tab });
   }
 
   /** Choose it, or nothing if it is chosen already. A number is the index of a node. */

@@ -4,7 +4,7 @@
 import { about, inSpan } from "../parts/format.js";
 import { growth, type Moment } from "./moments.js";
 
-const FAST = 10; // items a second
+export const FAST = 10; // items a second
 const STEADY = 3; // arrivals in a row
 const MOST_ARRIVALS = 11;
 /** A stream has stopped when it is quiet for so many of its longest recent gaps. */

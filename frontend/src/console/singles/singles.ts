@@ -3,9 +3,8 @@
 import "./singles.css";
 import { drawerPanel } from "../drawer/drawer.js";
 import { graphPanel } from "../graph/panel.js";
+import { modeSwitch } from "../nodes/modes.js";
 import { nodesPanel } from "../nodes/panel.js";
-import { pressurePanel } from "../nodes/pressure.js";
-import { progressPanel } from "../nodes/progress.js";
 import { button, h, optionalLine, type Part, setVisible } from "../parts/dom.js";
 import type { Selection } from "../parts/selection.js";
 import { Choice, showView } from "../parts/view.js";
@@ -34,17 +33,20 @@ const SINGLES: Record<string, Make> = {
   Backpressure: (store, selection) => [large(bottleneckTile(store, selection))],
   "Backpressure table": (store, selection) => [
     large(bottleneckTile(store, selection)),
-    sheet(pressurePanel(store, selection)),
+    sheet(nodesPanel(store, selection, "Backpressure")),
   ],
   Frontier: (store, selection) => [large(frontierTile(store, selection))],
   "Frontier table": (store, selection) => [
     large(frontierTile(store, selection)),
-    sheet(progressPanel(store, selection)),
+    sheet(nodesPanel(store, selection, "Progress")),
   ],
-  Nodes: (store, selection) => [sheet(nodesPanel(store, selection))],
-  Diagram: (store, selection, link) => [
-    inside("sw-stage", graphPanel(store, selection), drawerPanel(link, store, selection)),
-  ],
+  Nodes: (store, selection) => [inside("sw-tabrow", modeSwitch(selection)), sheet(nodesPanel(store, selection))],
+  Diagram: (store, selection, link) => {
+    const graph = graphPanel(store, selection);
+    const row = inside("sw-tabrow", modeSwitch(selection));
+    row.element.append(graph.tools);
+    return [row, inside("sw-stage", graph, drawerPanel(link, store, selection))];
+  },
   Settings: (store, selection, link) => [sheet(settingsPanel(link, store, selection))],
   Controls: controls,
 };
