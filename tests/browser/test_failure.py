@@ -95,7 +95,9 @@ run
     book.run(1)
     book.show(1)
     expect(book.cell(1).locator(".sw-pill")).to_have_text("Finished")
-    tile = book.cell(1).locator(".sw-tile", has_text="Refused items")
-    expect(tile.locator(".sw-big, .sw-note")).to_have_text(["3", "3 before the resume · 0 errors · 0 late"])
+    tile = book.cell(1).locator("[data-tile=Errors][data-trouble]")
+    expect(tile.locator(".sw-big, .sw-losses, .sw-note")).to_have_text(
+        ["0", "3 dropped", "3 dropped before the resume"]
+    )
     book.screenshot("failure-earlier-losses", of=book.cell(1))
     book.shut_down()

@@ -105,10 +105,10 @@ def test_a_reader_sees_the_ranking_and_refused_items_and_takes_a_change_back(lab
     says(console.locator(".sw-pill"), "Drained")
     says(ranking, "run ended")
     shown_in, airlines = items_in(console), ranking.locator("td:nth-child(2)").all_inner_texts()
-    refused = console.locator(".sw-tile", has_text="Refused items").locator(".sw-big, .sw-note").all_inner_texts()
+    refused = console.locator("[data-tile=Errors]").inner_text().split()
     told = ast.literal_eval(book.text(book.add(TOTALS)))
     assert (told["state"], told["least"], told["in"], told["ranking"]) == ("stopped", 15, shown_in, airlines)
-    assert refused == [f"{told['errors']:,}", "0 late · 0 dropped"]
+    assert refused == ["Errors", "Why?", f"{told['errors']:,}", "in", "all"], "nothing is late or dropped"
     assert book.problems == []
     book.page.emulate_media(reduced_motion="no-preference")  # the next test gets this page
     book.shut_down()

@@ -87,7 +87,7 @@ def test_a_window_says_which_argument_needs_rows(window: Any, reason: str) -> No
 def test_a_source_says_why_it_gives_rows(source: Any, reason: str) -> None:
     said = notes(source >> stats())
     assert said["rows"] == said["stats"]
-    assert said["rows"].startswith("Rows begin at the source: ")
+    assert said["rows"].startswith("Items are handled one by one from the source on, not as faster columns: ")
     assert reason in said["rows"]
 
 
@@ -101,7 +101,10 @@ def test_a_table_names_the_node_for_which_it_gives_rows_and_a_list_says_nothing(
 def test_on_shards_rows_begin_where_whole_items_go_to_the_shard_of_their_key() -> None:
     said = notes(rows() >> valid() >> stats(sw.max_by("temp")), shards=2)
     assert said["valid"].endswith("Rows begin after valid: stats keeps or sends whole items.")
-    assert said["stats"] == "Rows begin before stats: stats keeps or sends whole items."
+    assert (
+        said["stats"]
+        == "Items are handled one by one at stats, not as faster columns: stats keeps or sends whole items."
+    )
 
 
 def test_one_odd_row_makes_only_its_neighbours_rows_and_is_refused_as_on_rows(monkeypatch: Any) -> None:
@@ -140,7 +143,8 @@ run = sw.Graph("g", rows >> sw.Filter("valid", sw.col("temp") > -50) >> sw.Colle
 print(run["out"].items, run.status().node("valid").columns_note)
 """
     said = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout
-    assert said.startswith("[{'temp': 1.0}] Rows begin at the source: pyarrow cannot be imported")
+    assert said.startswith("[{'temp': 1.0}] Items are handled one by one from the source on")
+    assert "pyarrow cannot be imported" in said
 
 
 def advice_for(source: Any, step: Any) -> list[str]:

@@ -28,8 +28,10 @@ run
 
 def test_the_console_names_the_rate_as_the_limit_and_tunes_it(lab):
     book, console = shown(lab, CELL)
-    expect(console).to_contain_text("its rate of 300/min is the limit")
-    expect(console.locator(".sw-tile", has_text="Refused items")).to_contain_text("2 attempts failed")
+    console.locator("[data-tile=Bottleneck]").get_by_role("link", name="label").click(timeout=120_000)
+    expect(console.locator(".sw-drawer")).to_contain_text("its rate of 300/min is the limit")
+    book.page.keyboard.press("Escape")
+    expect(console.locator("[data-tile=Errors]")).to_contain_text("2 attempts failed")
     drawer = console.locator(".sw-drawer")
     for node, words in ("label", "waiting for a call"), ("recent", "2 keys"):
         console.locator(f".sw-node[data-name='{node}']").click()

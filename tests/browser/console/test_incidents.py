@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 from playwright.sync_api import expect
 
-from streamweave_lab.jupyter.incidents import ended_rows
 from streamweave_lab.status.incidents.incident import Edit
 from streamweave_lab.status.signals.figures import Finding
 from tests.browser.axe import findings
@@ -40,10 +39,10 @@ def test_only_the_root_is_orange_and_its_line_has_the_edit_the_runbook_and_the_f
     for text in ("Trouble at ticks since", "by ben", "a_source_is_silent"):
         expect(line).to_contain_text(text)
     expect(line.get_by_text("gets <i>nothing</i>")).to_be_hidden()
-    line.get_by_text("1 effect").click()
+    line.get_by_text("and 1 more").click()
     expect(line.get_by_text("gets <i>nothing</i>")).to_be_visible()
     line.get_by_role("link", name="ticks").first.click()
-    expect(page.find(".sw-drawer-found")).to_contain_text(SILENT.sentence)
+    expect(page.find(".sw-drawer-found:visible")).to_contain_text(SILENT.sentence)
     assert page.find("[data-do=mute]:visible").count() == 0, "this run cannot be muted"
     assert findings(page.page, ".sw-strip") == []
     page.screenshot("incidents")
@@ -51,6 +50,7 @@ def test_only_the_root_is_orange_and_its_line_has_the_edit_the_runbook_and_the_f
 
 def test_a_change_a_muted_incident_and_a_mere_bottleneck_are_grey_and_leave_the_pill_green(page):
     page.open(having(CHANGE, replace(SILENT, muted=MUTE)))
+    page.find("[data-do=more-incidents]").click()
     assert (page.text(".sw-pill[data-tone=ok]"), page.find(ORANGE).count()) == ("Ready", 0)
     assert "by anna (<b>known</b>)" in page.text(".sw-incident[data-tone=muted]")
     assert findings(page.page) == []
@@ -59,17 +59,45 @@ def test_a_change_a_muted_incident_and_a_mere_bottleneck_are_grey_and_leave_the_
     assert page.find(ORANGE).count() == 0
 
 
-def test_an_ended_incident_leaves_a_trace_and_is_open_again_in_the_past(page):
+def test_an_ended_incident_leaves_the_strip_and_is_open_again_in_the_past(page):
     page.open(having(second=1))
     for second in range(2, 7):
         page.show(having(*([SILENT] if second < 5 else []), second=second))
-    page.tell({"ended_incidents": ended_rows([replace(SILENT, ended=START + 5)])})
-    assert page.find(ORANGE).count() == 0
-    page.find("summary", has_text="1 incident ended in the last day").click()
-    expect(page.find(".sw-incident[data-tone=ended]")).to_contain_text("for 5")
-    page.find(".sw-when input").fill("3")
+    assert page.find(f"{ORANGE}, .sw-incident").count() == 0
+    for _ in range(3):
+        page.find("input[type=range]").press("ArrowLeft")
     expect(page.find(".sw-pill")).to_have_text("Ready, 1 incident")
-    expect(page.find(".sw-incidents-ended")).to_be_hidden()
+    expect(page.find(".sw-incident")).to_contain_text(SILENT.sentence)
+
+
+def test_the_worst_incident_takes_two_lines_and_the_rest_unfolds_by_key(page):
+    wordy = replace(SILENT, sentence="ticks has sent nothing" + ", and nothing" * 40)
+    page.open(having(wordy, CHANGE, replace(CHANGE, id="another")))
+    lines, more = page.find(".sw-incident"), page.find("[data-do=more-incidents]:visible")
+    assert (lines.count(), more.inner_text()) == (1, "and 2 more")
+    assert lines.bounding_box()["height"] <= 48
+    more.press("Enter")
+    assert (lines.count(), more.get_attribute("aria-expanded")) == (3, "true")
+    assert page.find(".sw-incident-text > p").first.evaluate("text => text.scrollHeight <= text.clientHeight")
+    page.page.keyboard.press("Enter")
+    page.show(having(wordy, second=6))
+    assert (lines.count(), more.inner_text()) == (1, "1 effect")
+
+
+@pytest.mark.parametrize(
+    ("cause", "node", "tab", "choice"),
+    [
+        ("slow node", "count", "Nodes", "Backpressure"),
+        ("old data", "count", "Nodes", "Progress"),
+        ("checkpoint fails", None, "History", "Checkpoints"),
+        ("blocked loop", None, "History", "Incidents and edits"),
+    ],
+)
+def test_the_button_of_an_incident_leads_to_its_evidence(page, cause, node, tab, choice):
+    page.open(having(incident(cause, node, "something is wrong", began=START)))
+    page.find("[data-do=show-incident]").click()
+    expect(page.find(".sw-tabrow [aria-selected=true]")).to_contain_text(tab)
+    expect(page.find(".sw-switch [aria-checked=true]:visible", has_text=choice)).to_be_visible()
 
 
 def test_a_reason_stays_with_its_incident_while_others_come_and_a_refusal_is_shown(page):

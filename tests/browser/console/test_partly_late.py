@@ -15,7 +15,7 @@ def test_partly_late_and_unmatched_items_are_counted_and_lead_to_their_node(page
     recent = sw.Window("recent", sw.count(), sw.Sliding(seconds=30, every=10))
     with pytest.warns(RuntimeWarning, match="too late for some results of recent"):
         page.open(sw.Graph("g", rows >> named >> recent >> sw.Count("out")).run_to_end().status())
-    expect(page.find(".sw-tile[data-trouble]", has_text="Refused items")).to_contain_text("2partly late")
+    expect(page.find("[data-tile=Errors][data-trouble]")).to_contain_text("2 partly late")
     page.find("[data-do='why-late']").click()
     expect(page.find(".sw-drawer-head")).to_contain_text("2 partly late")
     expect(page.find(".sw-drawer [data-tab='Problems']")).to_have_attribute("aria-selected", "true")

@@ -43,7 +43,8 @@ def test_with_default_edges_the_tile_and_the_drawing_name_the_slow_node_and_a_dr
     book = lab.open([SHOP.format("")])
     book.run(0)
     console = live(book)
-    expect(console.locator("[data-tile=Bottleneck]").locator(".sw-figure > *")).to_have_text(["api", "4 of 4 slots"])
+    expect(console.locator("[data-tile=Bottleneck]")).to_have_text("bottleneck: api")
+    expect(console.locator("[data-tile=Bottleneck]")).to_have_attribute("title", "its 4 slots are in use")
     expect(console.locator(MARKED)).to_have_text(["api", "bottleneck"])
     open_tab(console, "Backpressure").get_by_text("Sources wait for it").wait_for()
     assert "full" not in console.inner_text().lower()
@@ -95,7 +96,7 @@ def test_a_silent_source_is_named_before_there_is_a_frontier_and_the_slider_show
 ) -> None:
     *earlier, last = seen["slow"]
     play(page, [*earlier, silent(last)])
-    assert page.text("[data-tile=Bottleneck] .sw-big") == "none", "the page does not judge, and keeps no old judgement"
+    assert page.find("[data-tile=Bottleneck]").is_hidden(), "the page does not judge, and keeps no old judgement"
     assert page.text("[data-tile=Frontier] .sw-note") == "orders: silent"
     expect(page.find(MARKED)).to_have_text(["orders", "silent"])
     page.find("button[data-do='why-standstill']").click()

@@ -4,6 +4,8 @@ import pytest
 from playwright.sync_api import expect
 
 import streamweave_lab as sw
+from tests.browser.cells import live
+from tests.browser.test_lab_extension import EXECUTE
 
 pytestmark = pytest.mark.browser
 
@@ -12,6 +14,48 @@ pytestmark = pytest.mark.browser
 def bare(page):
     page.page.set_viewport_size({"width": 850, "height": 560})
     return page
+
+
+DEEP = """
+from itertools import count
+import streamweave_lab as sw
+
+broken = []
+
+def check(n):
+    if broken:
+        raise KeyError("amount")
+    return n
+
+path = sw.Replay("cards", count(), every=0.02)
+for n in range(27):
+    step = sw.Map("check_amount", check) if n == 20 else sw.Map(f"step_{n}", abs)
+    path = path >> step
+    if n == 20:
+        refused = step.error >> sw.Count("dead_letters")
+run = sw.Graph("payments", path >> sw.Count("ledger"), refused).start()
+"""
+
+
+@pytest.mark.long
+def test_a_laptop_shows_all_down_to_the_root_of_the_worst_incident_without_scrolling(lab):
+    book = lab.open(["run"])
+    book.page.set_viewport_size({"width": 1366, "height": 768})
+    book.page.evaluate("() => window.jupyterapp.shell.expandLeft()")
+    book.page.evaluate(EXECUTE, [book.file, DEEP])
+    book.run(0)
+    console = live(book)
+    book.page.evaluate(EXECUTE, [book.file, "broken.append(True)"])
+    expect(console.locator(".sw-incident")).to_contain_text("check_amount")
+    expect(console.locator(".sw-tile")).to_have_count(5)
+    parts = ".sw-pill, .sw-buttons, .sw-tile, .sw-timeline, .sw-incident, .sw-node[data-name=check_amount]"
+    expect(console.locator(parts)).to_have_count(10)
+    for part in [book.cell(0).locator(".jp-InputArea-editor"), *console.locator(parts).all()]:
+        expect(part).to_be_in_viewport(ratio=0.99)
+    assert book.page.locator(".jp-WindowedPanel-outer:visible").evaluate("notebook => notebook.scrollTop") == 0
+    book.screenshot("first-screen")
+    assert book.problems == []
+    book.shut_down()
 
 
 def windows():
@@ -88,6 +132,6 @@ def test_a_graph_that_nearly_fits_has_no_map_and_its_drawer_tells_of_late_items_
     assert bare.find(".sw-overview").is_hidden()
     bare.find(".sw-node[data-name='hourly']").click()
     expect(bare.find(".sw-drawer")).to_be_in_viewport(ratio=0.99, timeout=60_000)
-    bare.find("[data-tab='Refused']").click()
+    bare.find("[data-tab='Problems']").click()
     bare.find("p", has_text="hourly got 2 late items, and sent them to too_late.").wait_for()
     bare.screenshot("late")

@@ -113,9 +113,10 @@ class ColumnPlan:
             tested = tested.difference(named_time.expression.fields)
         wanted = Wanted(fields, becomes_rows=bool(refusals), stored=self._fields_stored(source, takers), tested=tested)
         if why := _why_rows(source, wanted) or _missing_library():
-            place = f"before {next(iter(takers))}" if source.gives_marks else "at the source"
+            place = f"at {next(iter(takers))}" if source.gives_marks else "from the source on"
             if is_table or not all(isinstance(self._nodes[name], Sink) for name in takers):
-                self._row_notes[source.name] = self._notes[source.name] = f"Rows begin {place}: {why}."
+                note = f"Items are handled one by one {place}, not as faster columns: {why}."
+                self._row_notes[source.name] = self._notes[source.name] = note
             if is_table and not (refusals or source.gives_marks):
                 self.reasons_for_rows[source.name] = why
         elif isinstance(source, GivesColumns):
