@@ -127,9 +127,10 @@ export function cardFigure(setting: Setting, index: number): CardFigure {
           .filter(Boolean)
           .join(", "),
       );
+      const isFull = said && !group && placed.style.notes === 1; // a kind that came and went would distract
       texts.write({
         inside,
-        kind: group && hasFailed ? work : kind,
+        kind: group && hasFailed ? work : (group && detail) || (isFull ? "" : kind),
         matches,
         mark,
         refusals: reading || (hasFailed && (group || placed.style.notes === 1)) ? "" : refusalsText(),

@@ -115,8 +115,9 @@ export class Flow {
     if (summary.slowest) return ["Bottleneck: ", { node: summary.slowest }];
     if (this.slow >= 0) return ["Bottleneck: the exchange between shards, ", ...between(this.slow)];
     if (this.busiest < 0) return this.totals ? "No item has moved." : "No items flow now.";
+    const inAll = summary.state === "stopped" ? "Counts and shares are in all. " : "Counts are in all. ";
     return [
-      this.totals ? "Counts and shares are in all. " : "",
+      this.totals ? inAll : "",
       "Busiest edge: ",
       ...between(this.busiest),
       `, ${this.long(this.onEdge(this.busiest))}`,

@@ -1,7 +1,7 @@
 // What cards and wires show in each mode but Throughput, which is the work of flow.ts. No mode moves a card.
 
 import { bottleneckIn, heldBy } from "../nodes/sentences.js";
-import { bareTime, bytes, duration, elapsed, isDate, percent } from "../parts/format.js";
+import { bareTime, bytes, elapsed, isDate, percent } from "../parts/format.js";
 import type { Words } from "../parts/names.js";
 import type { Mode } from "../parts/selection.js";
 import { OK_UP_TO, workOf } from "../parts/tones.js";
@@ -40,8 +40,8 @@ export const READINGS: Partial<Record<Mode, Reading>> = {
     texts(store, node) {
       const frontier = store.last?.frontiers[node] ?? NaN;
       const time = bareTime(frontier);
-      if (!Number.isFinite(frontier)) return [time, ""];
-      return [`${duration(lagOf(store, node))} behind`, isDate(frontier) ? time.slice(11) : time];
+      const lag = lagOf(store, node);
+      return [isDate(frontier) ? time.slice(11) : time, lag > 0 && lag < Infinity ? `−${elapsed(lag)}` : ""];
     },
     weight: (store, _, sender) => lagOf(store, sender) / ((store.last?.newest ?? NaN) - (store.last?.frontier ?? NaN)),
     caption: heldBy,

@@ -44,27 +44,27 @@ function withBar(column: Column<Row>, share: Read): Column<Row> {
   return { ...column, cell: pictured((row) => column.text?.(row) ?? "", barCell(share)) };
 }
 
+function most(read: (edge: number) => number): Read {
+  return ({ edges }) => (edges.length ? Math.max(...edges.map(read)) : NaN);
+}
+
 function shareText(share: number): string {
   return share >= 1.05 ? `× ${rate(share)}` : percent(share);
 }
 
 export function columnsOf(store: Store, mode: Mode): Columns {
-  const found =
-    (...causes: string[]) =>
-    ({ name }: Row) =>
-      isAlarming(store.summary, name, ...causes);
-  const measured =
-    (name: NodeSignal): Read =>
-    ({ node }) =>
-      signal(store, name, node);
-  const ofNode =
-    (counter: Counter): Read =>
-    ({ node }) =>
-      store.last?.[counter][node] ?? NaN;
-  const ofEdges =
-    (counter: Counter): Read =>
-    ({ edges }) =>
-      edges.length ? sum(edges.map((edge) => store.last?.[counter][edge] ?? 0)) : NaN;
+  function found(...causes: string[]) {
+    return ({ name }: Row) => isAlarming(store.summary, name, ...causes);
+  }
+  function measured(name: NodeSignal): Read {
+    return ({ node }) => signal(store, name, node);
+  }
+  function ofNode(counter: Counter): Read {
+    return ({ node }) => store.last?.[counter][node] ?? NaN;
+  }
+  function ofEdges(counter: Counter): Read {
+    return ({ edges }) => (edges.length ? sum(edges.map((edge) => store.last?.[counter][edge] ?? 0)) : NaN);
+  }
   const ofServers = (...columns: Columns) => (Object.keys(store.summary.ends ?? {}).length ? columns : []);
   const course = (label: string, name?: NodeSignal): Column<Row> => ({
     title: "Last 2 min",
@@ -102,10 +102,16 @@ export function columnsOf(store: Store, mode: Mode): Columns {
     }),
     course("items a second"),
     figure("Items in all", 96, ({ ports }) => store.total(ports), count, { under: true }),
-    figure(store.over ? "Passed in all" : "Passed on", 84, ({ node }) => passedOn(store, node), shareText, {
-      hint: "the share that a filter passes or a join matches; of other steps, items out for each item in",
-      trouble: found("refused items", "no matches", "collapsed yield", "changed share"),
-    }),
+    figure(
+      store.summary.state === "stopped" ? "Passed in all" : "Passed on",
+      84,
+      ({ node }) => passedOn(store, node),
+      shareText,
+      {
+        hint: "the share that a filter passes or a join matches; of other steps, items out for each item in",
+        trouble: found("refused items", "no matches", "collapsed yield", "changed share"),
+      },
+    ),
     refused("Errors", "errors", "error", "items that it refused"),
     refused("Late", "late", "late", "items that arrived behind the frontier"),
     ...ofServers({
@@ -119,11 +125,9 @@ export function columnsOf(store: Store, mode: Mode): Columns {
 
   const backpressure = (): Columns => {
     const busy: Read = ({ node }) => store.share("busy", node);
-    const most =
-      (read: (edge: number) => number): Read =>
-      ({ edges }) =>
-        edges.length ? Math.max(...edges.map(read)) : NaN;
     const filled = most((edge) => filledOf(store, edge));
+    const waited = most((edge) => store.share("waited", edge));
+    const peak = most((edge) => store.last?.peak[edge] ?? 0);
     const dropped: Read = (row) => ofEdges("dropped")(row) || NaN;
     const isSlow = (edge: number) => {
       const { source, target } = store.topology.edges[edge];
@@ -138,24 +142,12 @@ export function columnsOf(store: Store, mode: Mode): Columns {
       figure("Waiting", 64, ofEdges("queued"), count, { hint: "items on the edges that lead to it", under: true }),
       figure("Capacity", 68, ofEdges("capacity"), count, { under: true }),
       withBar(figure("Filled", 94, filled, percent, { hint: "of several edges, the fullest", under: true }), filled),
-      figure(
-        "Edge blocked",
-        96,
-        most((edge) => store.share("waited", edge)),
-        (share) => `${percent(share)} ${band(share)}`,
-        {
-          hint: "the share of the time in which an edge to it is full, or sources wait for it",
-          under: true,
-          trouble: ({ edges }) => edges.some(isSlow) && isAlarming(store.summary, null, "slow node", "slow exchange"),
-        },
-      ),
-      figure(
-        "Peak",
-        60,
-        most((edge) => store.last?.peak[edge] ?? 0),
-        count,
-        { hint: "the most that have waited on an edge", under: true },
-      ),
+      figure("Edge blocked", 96, waited, (share) => `${percent(share)} ${band(share)}`, {
+        hint: "the share of the time in which an edge to it is full, or sources wait for it",
+        under: true,
+        trouble: ({ edges }) => edges.some(isSlow) && isAlarming(store.summary, null, "slow node", "slow exchange"),
+      }),
+      figure("Peak", 60, peak, count, { hint: "the most that have waited on an edge", under: true }),
       figure("Dropped", 68, dropped, count, { hint: "in all", under: true, trouble: (row) => dropped(row) > 0 }),
     ];
   };
@@ -164,7 +156,7 @@ export function columnsOf(store: Store, mode: Mode): Columns {
     const lag: Read = ({ node }) => lagOf(store, node);
     const longest = () => Math.max(...[...store.topology.nodes.keys()].map((node) => lagOf(store, node) || 0));
     return [
-      figure("Frontier", 166, ofNode("frontiers"), eventTime, {
+      figure("Frontier", 176, ofNode("frontiers"), eventTime, {
         hint: "event time up to which it has seen everything",
       }),
       figure("Data age", 84, ({ node }) => ageAt(store, node), duration, {

@@ -7,7 +7,7 @@ import { button, h, type Part, setAttribute, setText, setVisible } from "../part
 import { capital, counted } from "../parts/format.js";
 import { linkWriter, naming, plain, portWords, type Words } from "../parts/names.js";
 import type { Mode, Selection } from "../parts/selection.js";
-import { portOf } from "../run/port_names.js";
+import { nodeOf, portOf } from "../run/port_names.js";
 import { speedText } from "../run/speed.js";
 import type { Store } from "../run/store.js";
 import { columnsOf } from "./columns.js";
@@ -55,7 +55,7 @@ export function nodesPanel(store: Store, selection: Selection, fixed?: Mode): Pa
   });
   let shown = "";
   const update = () => {
-    const wanted = `${mode()} ${store.over} ${Object.keys(store.summary.ends ?? {}).length}`;
+    const wanted = `${mode()} ${store.summary.state === "stopped"} ${Object.keys(store.summary.ends ?? {}).length}`;
     if (wanted !== shown) table.setColumns([names, ...columnsOf(store, mode())]);
     shown = wanted;
     table.update(rows);
@@ -82,7 +82,8 @@ function nameCell(
     if (kind === "server") return "outside";
     if (kind === "port") return store.ports[ports[0]].way === "in" ? `→ ${portOf(name)}` : `${portOf(name)} →`;
     const [source, target] = name.split(" -> ");
-    return [...portWords(source), ` → ${portOf(target)}`];
+    const sender = portOf(source) === "out" ? [{ node: nodeOf(source) }] : portWords(source);
+    return ["from ", ...sender, portOf(target) === "in" ? "" : ` → ${portOf(target)}`];
   };
   let node = 0;
   const onclick = (event: Event) => {

@@ -1,5 +1,6 @@
 // Cells of a table that have links in their text, or a small picture after it.
 
+import "./cells.css";
 import type { Cell } from "../../shared/table.js";
 import type { Store } from "../run/store.js";
 import { h, setAttribute, setLongText } from "./dom.js";

@@ -86,17 +86,18 @@ export function errorSpeed(store: Store, counter: "errors" | "late", nodes: numb
 
 /**
  * The share that a filter lately passes or a join matches; of other steps, the items out for each item in.
- * NaN while no items come. Of a run that has ended, it is the share in all.
+ * NaN while no items come. Of a run that has stopped, it is the share in all.
  */
 export function passedOn(store: Store, node: number): number {
   const judged = signal(store, "passed", node);
   if (store.topology.nodes[node].role !== "step") return NaN;
   const ends = [store.portsOf(node, "in"), store.mainPorts[node]];
-  if (store.over) return judged >= 0 ? judged : store.total(ends[1]) / (store.total(ends[0]) || NaN);
+  if (store.summary.state === "stopped")
+    return judged >= 0 ? judged : store.total(ends[1]) / (store.total(ends[0]) || NaN);
   const [got, sent] = ends.map((ports) => store.speed(ports).rate);
-  if (got === 0) return NaN;
+  if (got === 0 && !store.over) return NaN;
   // The run judges by the last 200 items, which may be hours old.
-  if (judged >= 0) return sent === 0 && ends[1].length ? 0 : judged;
+  if (judged >= 0) return sent === 0 && !store.over && ends[1].length ? 0 : judged;
   if (!(sent >= FAST && got >= FAST)) return sent / got;
   const lately = lastOf(store.seconds, STEADY_SHARE);
   const [ins, outs] = ends.map((ports) => growth(lately, ({ items }) => sum(ports.map((port) => items[port])), false));
