@@ -17,6 +17,7 @@ from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.engine.questions.advising import Advising
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
 from streamweave_lab.errors import RemoteError, RunFailedError, StateError
+from streamweave_lab.recording.archive import Archive
 from streamweave_lab.recording.past import Past
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import ENDED, dropped_at_end, error_of, failure_of
@@ -154,7 +155,7 @@ class AnyRun(SharedMembers):
         return report
 
     def _keep_recent(self) -> None:
-        """Keep the run's last ten minutes in memory from now on, because a console may attach later."""
+        """Record the run from now on, without a store in memory, because a console shows it or may attach later."""
 
     def _may_have_past(self) -> bool:
         """Return whether a console should ask for `_fetch_past`."""
@@ -163,6 +164,10 @@ class AnyRun(SharedMembers):
     async def _fetch_past(self) -> Past:
         """Return the recorded history: earlier runs in the same store, and the last minutes of this one."""
         return Past()
+
+    def _archive(self) -> Archive | None:
+        """Return what answers a console's questions about the past; None if this run keeps no record."""
+        return None
 
     def _next_process(self, last: Status) -> Awaitable[Run | None] | None:
         """Return an awaitable for the next run at the same address; None unless this is an attached run.

@@ -39,6 +39,7 @@ from streamweave_lab.engine.verbs.decorators import awaiting, on_own_loop
 from streamweave_lab.engine.verbs.muting import checked_mute, id_of
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError, StreamweaveError
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.recording.archive import Archive
 from streamweave_lab.recording.past import Past, recent_past_in
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.incidents.incident import IncidentStatus
@@ -486,9 +487,12 @@ class BaseRun(AnyRun, Run):
         """The object that records the run's Statuses and events, its *past*, if there is one."""
 
     def _keep_recent(self) -> None:
-        """Keep the last ten minutes in memory from now on, because a console may attach later."""
+        """Record from now on, without a store in memory, because a console shows the run or may attach later."""
         if self._recording is not None:
             self._recording.keep_recent()
+
+    def _archive(self) -> Archive | None:
+        return None if self._recording is None else self._recording.archive
 
     def _may_have_past(self) -> bool:
         """Return whether a console should call `_fetch_past`."""

@@ -42,6 +42,10 @@ ROUTINE = b"r"
 """An event of a sort that may come every second, such as a checkpoint. Only some of these are recorded."""
 MEMORY = b"i"
 """The judge's Memory, with the incidents of this run and those before it. Only the newest counts."""
+POINT = b"c"
+"""A Point of the timeline. Its content is not JSON, but the numbers that `points.py` packs."""
+PIN = b"k"
+"""It has no content, and keeps the moment and the events of its time from being thinned away."""
 HEARTBEAT = b"p"
 """A RunEnd, which says how the run stands or has ended. Every write ends with one, in case it is the last."""
 
@@ -72,11 +76,17 @@ class Entry(NamedTuple):
     def value(self, kind: type[T]) -> T | None:
         """Decode the content as an object of the class `kind`. Return None if this release cannot read it."""
         try:
-            text = zlib.decompressobj().decompress(self.content, _MAX_CONTENT_BYTES)
-            found: T = _adapter(cast(type, kind)).validate_python(json.loads(text))
-        except (zlib.error, ValueError, RecursionError):
+            found: T = _adapter(cast(type, kind)).validate_python(json.loads(self.text()))
+        except (ValueError, RecursionError):
             return None
         return completed(found)
+
+    def text(self) -> bytes:
+        """Return the content as JSON; nothing if it is not compressed as it should be."""
+        try:
+            return zlib.decompressobj().decompress(self.content, _MAX_CONTENT_BYTES)
+        except zlib.error:
+            return b""
 
 
 def _to_json_value(value: Any) -> Any:

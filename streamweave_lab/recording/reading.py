@@ -19,6 +19,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
+from math import inf
 from pathlib import Path
 
 from streamweave_lab.errors import StateError, StoreHeldError
@@ -36,6 +37,7 @@ from streamweave_lab.recording.entries import (
     unpack_entries,
 )
 from streamweave_lab.recording.moments import history_of, with_history
+from streamweave_lab.recording.points import Point, points_in
 from streamweave_lab.recording.recorder import IDLE_SECONDS
 from streamweave_lab.recording.starts import starts_in
 from streamweave_lab.recording.writer import wait_for_last_writes
@@ -91,6 +93,24 @@ class RecordedRun:
     def moment(self, index: int) -> Status | None:
         """Return the Status at `times[index]` without its events; None if this release cannot read it."""
         return self._moments[index].value(Status)
+
+    def mentions(self, index: int, word: str) -> bool:
+        """Return whether a word of letters and digits stands anywhere in the moment at `times[index]`."""
+        return word.encode(errors="replace") in self._moments[index].text()
+
+    def status_at(self, index: int) -> Status | None:
+        """Return the Status at `times[index]` with its events and checkpoints; None if it cannot be read."""
+        return next(map(self._with_checkpoints, self._with_events([index])), None)
+
+    def points(self) -> list[Point]:
+        """Return its main figures over time, oldest first. A release before 0.6 has recorded none."""
+        return sorted(points_in(self._entries))
+
+    def continued_by(self, recent: RecordedRun) -> RecordedRun:
+        """Return it with the entries of the same run that are newer than its last moment."""
+        last = self._moments[-1].at if self._moments else -inf
+        newer = (entry for entry in recent._entries if entry.at > last)
+        return RecordedRun([*dict.fromkeys([*self._entries, *newer])], recent.end)
 
     def moments(
         self, since: float | None = None, until: float | None = None, at_most: int | None = None

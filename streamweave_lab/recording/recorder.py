@@ -23,12 +23,15 @@ from threading import Lock
 from streamweave_lab.actor import SIGNAL_BY_ACTOR
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.platforms.background import Pauses, Wakeup, keep_working
-from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MEMORY, MOMENT, ROUTINE, Entry
+from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MEMORY, MOMENT, PIN, ROUTINE, Entry
+from streamweave_lab.recording.in_memory import RecordInMemory
 from streamweave_lab.recording.moments import history_of, shortened
-from streamweave_lab.recording.segments import thin_by_half
+from streamweave_lab.recording.points import PointMaker
+from streamweave_lab.recording.thinning import thin_by_half
 from streamweave_lab.recording.writer import Writer
 from streamweave_lab.status.document import ROUTINE_EVENTS, EventStatus, Status
 from streamweave_lab.status.ending import run_end_of
+from streamweave_lab.status.findings import change_of
 from streamweave_lab.status.incidents.memory import Memory
 from streamweave_lab.status.run_end import RunEnd
 from streamweave_lab.status.signals.figures import CheckpointRecord
@@ -66,6 +69,8 @@ class Recorder:
         self._after_sample = after_sample
         self.writer: Writer | None = None
         """Set by the owner if the run has a store."""
+        self.in_memory: RecordInMemory | None = None
+        """Set by the owner. It gets the entries while there is no writer."""
         self.memory: Callable[[], Memory | None] = lambda: None
         """Returns the judge's memory, once that has what the runs before have left. Set by the owner."""
         self._recorded_memory: tuple[Memory | None, object] = None, None
@@ -88,6 +93,9 @@ class Recorder:
         self._last_activity: object = None
         """Compared with the next sample, to find out whether anything has changed."""
         self._recorded_history: tuple[CheckpointRecord, ...] = ()
+        self._points = PointMaker()
+        self._recorded_incidents: set[object] = set()
+        self._not_in_memory: list[Entry] = []
         self._is_idle = False
         self._idle_status: Status | None = None
         """The latest sample while idle. It is recorded when activity returns, so that rates rise at the right time."""
@@ -156,11 +164,13 @@ class Recorder:
         self.sample()
         with self._lock:
             idle_moments = _moment_entries(self._idle_status)
+            idle_point = self._idle_status and self._points.up_to(self._idle_status)
             routine = [Entry.of(ROUTINE, event.at, event) for event in self._latest_routine.copy().values()]
             return [
                 *self._recent,
                 *routine,
                 *idle_moments,
+                *([idle_point.entry()] if idle_point else []),
                 Entry.of(HEARTBEAT, self._heartbeat.heard_at or 0.0, self._heartbeat),
             ]
 
@@ -199,7 +209,7 @@ class Recorder:
     def _record_sample(self, status: Status, is_urgent: bool, pause: float) -> None:
         """Update the heartbeat, record the Status and new events unless the run is idle, and write if that is due."""
         now = SYSTEM_CLOCK.now()
-        activity = (_activity_of(status), self.signal)
+        activity = (_activity_of(status), self.signal, [each.id for each in status.incidents])
         is_urgent |= status.state != self._heartbeat.state  # also the end, after which there is no other sample
         heartbeat = self._make_heartbeat(status)
         self._heartbeat = heartbeat
@@ -219,7 +229,9 @@ class Recorder:
         else:
             moments = _moment_entries(self._idle_status, status, known=self._recorded_history)
             self._recorded_history = history_of(status)
-            self._add_entries([*(Entry.of(EVENT, event.at, event) for event in events), *moments], status.taken_at)
+            points = [each.entry() for each in self._points.follow(filter(None, (self._idle_status, status)))]
+            happened = [Entry.of(EVENT, event.at, event) for event in events]
+            self._add_entries([*happened, *moments, *points, *self._pins(status, events)], status.taken_at)
             self._last_activity = activity
             self._idle_status = None
             next_sample_is_too_late = waited + pause > BEHIND_SECONDS
@@ -227,6 +239,17 @@ class Recorder:
             # Say how soon the next write is due, from which a reader can tell when a killed run died.
             next_within = IDLE_SECONDS if self._is_idle else max(pause, BEHIND_SECONDS) + 1
             self._write(replace(heartbeat, silent_seconds=next_within))
+
+    def _pins(self, status: Status, events: list[EventStatus]) -> list[Entry]:
+        """Pin each edit, and this moment if it is the first after an edit or shows an incident in a new form."""
+        before, self._recorded_incidents = (
+            self._recorded_incidents,
+            {(each.id, each.cause, each.node, each.severity) for each in status.incidents},
+        )
+        times = [event.at for event in events if change_of(event) is not None]
+        if times or self._recorded_incidents - before:
+            times.append(status.taken_at)
+        return [Entry(PIN, at, b"") for at in times]
 
     def _add_memory(self, status: Status) -> None:
         """Have the judge's memory written, if that or the open incidents have changed."""
@@ -242,7 +265,7 @@ class Recorder:
         self._unwritten_memory = [entry]
 
     def _write(self, heartbeat: RunEnd) -> None:
-        """Hand the unwritten entries and a heartbeat to the writer, if there is one and writing has begun."""
+        """Hand the unwritten entries and a heartbeat to the writer once writing has begun, or keep them in memory."""
         routine = [self._latest_routine.pop(key) for key in list(self._latest_routine)]
         self._add_entries([Entry.of(ROUTINE, event.at, event) for event in routine], heartbeat.heard_at or 0.0)
         self._written_at = SYSTEM_CLOCK.now()
@@ -251,11 +274,15 @@ class Recorder:
             entries = self._recent if self._unwritten is None else self._unwritten
             self.writer.add([*entries, *self._unwritten_memory], heartbeat)
             self._unwritten, self._unwritten_memory = [], []
+        elif self.writer is None and self.in_memory is not None:
+            self.in_memory.add(self._not_in_memory, heartbeat)
+        self._not_in_memory = []
 
     def _add_entries(self, entries: list[Entry], wall: float) -> None:
         """Add entries to the unwritten and the recent ones. Drop recent ones that are too old at the time `wall`."""
         if self._unwritten is not None:
             self._unwritten += entries
+        self._not_in_memory += entries
         recent = [entry for entry in self._recent if entry.at >= wall - RECENT_SECONDS] + entries
         is_full = sum(len(entry.content) for entry in recent) > _RECENT_BYTES
         self._recent = thin_by_half(recent, _RECENT_BYTES) if is_full else recent

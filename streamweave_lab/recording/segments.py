@@ -14,7 +14,6 @@ from collections.abc import Sequence
 
 from streamweave_lab.grouping import totals
 from streamweave_lab.recording.entries import (
-    EVENT,
     VERSION,
     Entry,
     Segment,
@@ -25,6 +24,7 @@ from streamweave_lab.recording.entries import (
     segments_in,
 )
 from streamweave_lab.recording.starts import starts_in
+from streamweave_lab.recording.thinning import thin_by_half
 from streamweave_lab.state.lease import file_name_for
 from streamweave_lab.state.record_storage import RecordStorage
 from streamweave_lab.status.incidents.memory import Memory
@@ -154,17 +154,3 @@ class SegmentLog:
                 # Only one run writes at a time. So an earlier one that last said "running" has been killed.
                 return as_killed(end)
         return None
-
-
-def thin_by_half(entries: Sequence[Entry], segment_bytes: int) -> list[Entry]:
-    """Return every second entry of each kind, and always the last. All events stay, unless they fill half a segment."""
-    dropped: set[int] = set()
-    for kind in {entry.kind for entry in entries}:
-        indices = [i for i, entry in enumerate(entries) if entry.kind == kind]
-        if kind != EVENT:
-            dropped.update(indices[-2::-2])  # every second one, counted back from the last but one
-        elif sum(len(entries[i].content) for i in indices) > segment_bytes // 2:
-            # Drop the middle half, because the first and the last events tell most. Keep at least 1 first and 2 last.
-            quarter = len(indices) // 4
-            dropped.update(indices[max(1, quarter) : len(indices) - max(2, quarter)])
-    return [entry for i, entry in enumerate(entries) if i not in dropped]

@@ -21,7 +21,8 @@ from weakref import WeakSet
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording.entries import HEARTBEAT, Entry
-from streamweave_lab.recording.segments import SegmentLog, thin_by_half
+from streamweave_lab.recording.segments import SegmentLog
+from streamweave_lab.recording.thinning import thin_by_half
 from streamweave_lab.showing import byte_size, show_error, show_text
 from streamweave_lab.state.file_errors import error_text
 from streamweave_lab.state.record_storage import RecordStorage

@@ -1,8 +1,8 @@
 """Record storage: where a store keeps the record, which is the history of its runs' Statuses and events.
 
 The record is a flat set of named, append-only files. It lies apart from the checkpoints and shares no lock with them,
-so it can never hold them up. This module has the protocol, and its implementations for a local folder and for a folder
-behind a URL. A store hands out its record storage by the public method `record_shelf()`.
+so it can never hold them up. This module has the protocol, and its implementations for memory, a local folder and
+a folder behind a URL. A store hands out its record storage by the public method `record_shelf()`.
 """
 
 from __future__ import annotations
@@ -55,6 +55,35 @@ def record_storage_of(store: object) -> RecordStorage | None:
         return None
     storage: RecordStorage | None = store.record_shelf()  # type: ignore[attr-defined]  # its class has it
     return storage
+
+
+class MemoryRecordStorage:
+    """Record storage in this process. One thread may write while others read."""
+
+    def __init__(self) -> None:
+        self.files: dict[str, bytes] = {}
+
+    def sizes(self) -> dict[str, int]:
+        """Return the size in bytes of every file, by name."""
+        return {name: len(data) for name, data in self.files.copy().items()}
+
+    def read(self, name: str) -> bytes | None:
+        """Return a file; None if there is none."""
+        return self.files.get(name)
+
+    def append(self, name: str, data: bytes) -> None:
+        """Add bytes to the end of a file."""
+        self.files[name] = self.files.get(name, b"") + data
+
+    def delete(self, name: str) -> None:
+        """Delete a file, if it exists."""
+        self.files.pop(name, None)
+
+    def free_bytes(self) -> None:
+        """Return None, because no disk is used."""
+
+    def close(self) -> None:
+        """Do nothing."""
 
 
 class FolderRecordStorage:

@@ -87,7 +87,9 @@ def alarming_roots(status: Status) -> set[str | None]:
 
 
 def change_of(event: EventStatus) -> str | None:
-    """Return what an event has changed in the configuration, for a mark in a chart; None for other events."""
+    """Return what an event has changed in the configuration or the code, for a mark; None for other events."""
+    if event.event == "run.changed" and event.code == "new_code":
+        return "new code"
     changes = event.subject or ""
     return {"config.applied": changes, "config.rolled_back": f"rollback, {changes}"}.get(event.event)
 

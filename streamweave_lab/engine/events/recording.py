@@ -17,7 +17,6 @@ import re
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, wait
-from contextlib import closing, suppress
 from contextvars import Context
 from dataclasses import replace
 from typing import Any, Protocol
@@ -29,8 +28,9 @@ from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.events.trends import TrendWatch
 from streamweave_lab.engine.lifecycle import Lifecycle
 from streamweave_lab.platforms.background import HAS_THREADS
+from streamweave_lab.recording.archive import RunArchive
 from streamweave_lab.recording.entries import last_heartbeat
-from streamweave_lab.recording.reading import Record, RecordedRun, read_from_storage
+from streamweave_lab.recording.reading import Record, RecordedRun
 from streamweave_lab.recording.recorder import Recorder
 from streamweave_lab.recording.writer import FIRST_SECONDS, LAST_SECONDS, RecordTarget, Writer
 from streamweave_lab.showing import byte_size, printable, show
@@ -85,6 +85,7 @@ class Recording:
     ) -> None:
         self._run = ref(run)
         self._status = status
+        self.archive = RunArchive(run.name, self.recent)
         self._loop = loop
         self.previous: RunEnd | None = None
         """How the run before ended, once that is known."""
@@ -115,6 +116,7 @@ class Recording:
         run = self._run()
         try:
             storage = record_storage_of(self.store)  # the part of the store for records; None if it has none
+            self.archive.stored = record_storage_of(self.store)
         except Exception as error:  # of a user's own store
             self._warn(f"record_shelf() has raised {type(error).__name__}")
             return
@@ -142,7 +144,7 @@ class Recording:
             self.add_pending_events()
 
     def keep_recent(self) -> None:
-        """Keep the last ten minutes in memory from now on, also without a store. From any thread."""
+        """Record from now on, also without a store. From any thread."""
         with self._lock:
             if (run := self._run()) is None or run.lifecycle.over:
                 return
@@ -166,6 +168,8 @@ class Recording:
             if (run := self._run()) is not None and self._writer is not None:
                 run.trends.memory()
             self._recorder.end()
+        last_minutes = self.recent()
+        self.archive.recent = lambda: last_minutes  # or a console would keep the run alive through this object
         self._skips_last_wait = self._writer is not None and self._writer.is_slow(FIRST_SECONDS)
 
     async def written(self) -> None:
@@ -194,18 +198,9 @@ class Recording:
             self._warn(writer.problem)
 
     def past(self) -> Record | None:
-        """Return the earlier runs from the store, if it can be read, and this one from memory. This may block."""
-        recent, run = self.recent(), self._run()
-        if recent is None or run is None:
-            return None
-        earlier: list[RecordedRun] = []
-        with suppress(Exception):  # this run is worth showing even without the earlier ones
-            storage = record_storage_of(self.store)
-            if storage is not None:
-                with closing(storage):
-                    stored_runs = read_from_storage(storage, run.name).runs
-                    earlier = [each for each in stored_runs if each.end.number < recent.end.number]
-        return Record(run.name, "memory", (*earlier, recent))
+        """Return the earlier runs, if they can be read, and the last minutes of this one. This may block."""
+        whole, recent = self.archive.record(), self.recent()
+        return None if recent is None else replace(whole, runs=(*whole.runs[:-1], recent))
 
     def recent(self) -> RecordedRun | None:
         """Return the last ten minutes of this run; None if they are not kept. From any thread."""
@@ -215,13 +210,14 @@ class Recording:
         # A heartbeat is the entry that says whether and how the run ended.
         end = last_heartbeat(entries) or RunEnd("unknown")
         # Its place among the runs in the store is 0 until the store has been read.
-        number = 0 if self._writer is None else self._writer.number
+        number = self.archive.in_memory.number if self._writer is None else self._writer.number
         return RecordedRun(entries, replace(end, number=number or 1))
 
     def _ensure_recorder(self, run: _RunParts) -> Recorder:
         """Return the recorder. A new one gets the events so far, and all later ones. Call this with the lock."""
         if self._recorder is None:
             self._recorder = Recorder(self._read_status, after_sample=self._check_writer)
+            self._recorder.in_memory = self.archive.in_memory
             for event in reversed(run.events.newest):
                 self._record_event(event)
             run.events.observe(self._record_event)

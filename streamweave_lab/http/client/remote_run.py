@@ -20,6 +20,7 @@ from concurrent.futures import Future
 from contextlib import AsyncExitStack, suppress
 from math import isfinite
 from typing import TYPE_CHECKING, Any, TypeVar, cast
+from urllib.parse import urlencode
 
 from streamweave_lab.actor import actor
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -32,6 +33,7 @@ from streamweave_lab.config.tuning import arguments_by_node, checked_value
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import AnyRun, take_verify
 from streamweave_lab.engine.breakpoints.comparison import When, as_data
+from streamweave_lab.engine.questions.routing import on_loop
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
@@ -47,7 +49,9 @@ from streamweave_lab.http.client.polling import StatusPoller
 from streamweave_lab.http.client.remote_questions import RemoteInsight
 from streamweave_lab.http.client.remote_tables import RemoteNode, RemoteRows
 from streamweave_lab.http.client.verb_caller import VerbCaller
-from streamweave_lab.recording.past import Past
+from streamweave_lab.recording.archive import Archive
+from streamweave_lab.recording.past import Past, PastRun
+from streamweave_lab.recording.timeline import Timeline
 from streamweave_lab.showing import show
 from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import EventStatus, Status
@@ -388,6 +392,9 @@ class RemoteRun(AnyRun):
         document = await self._on_own_loop(self._http.get("/past", seconds=_PAST_TIMEOUT_SECONDS))
         return await asyncio.to_thread(decoding.past, document)
 
+    def _archive(self) -> Archive:
+        return _RemoteArchive(self)
+
     def _next_process(self, last: Status) -> Awaitable[RemoteRun | None]:
         """Wait for a new run at this address, after this one has ended with `last`. A console then shows it."""
         return self._on_own_loop(_find_next_run(self._http, weakref.ref(self), last))
@@ -418,6 +425,29 @@ class RemoteRun(AnyRun):
     async def _await_report(kind: type[T], future: Future[Any]) -> T:  # noqa: ARG004 - for type checkers
         """Return the result of the future. `kind` only tells type checkers which report that is."""
         return cast("T", await asyncio.wrap_future(future))
+
+
+class _RemoteArchive:
+    """Asks the process of an attached run about its past, as long as that is there."""
+
+    def __init__(self, run: RemoteRun) -> None:
+        self._run = weakref.ref(run)
+        self._loop = run.loop
+
+    def timeline(self) -> Future[Timeline]:
+        return self._get(Timeline, "/timeline")
+
+    def moment(self, at: float, incident: str | None) -> Future[PastRun]:
+        return self._get(PastRun, "/moment?" + urlencode({"at": at} | ({"incident": incident} if incident else {})))
+
+    def _get(self, kind: type[T], path: str) -> Future[T]:
+        async def get() -> T:
+            if (run := self._run()) is None or run.settled:
+                raise UnreachableError("its process has ended; sw.open_record(store) shows all that it has recorded")
+            document = await run._http.get(path, seconds=_PAST_TIMEOUT_SECONDS)
+            return await asyncio.to_thread(decoding.read, kind, document, "the past")
+
+        return on_loop(self._loop, get())
 
 
 async def _find_next_run(http: RunClient, ended: weakref.ref[RemoteRun], last: Status) -> RemoteRun | None:

@@ -19,8 +19,8 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cached_property
-from math import inf
-from typing import Any
+from math import inf, isfinite, nan
+from typing import Any, Protocol
 from urllib.parse import quote
 
 from prometheus_client import CollectorRegistry
@@ -35,6 +35,7 @@ from streamweave_lab.config.form import Form, form_of
 from streamweave_lab.engine.questions.base import adapter
 from streamweave_lab.engine.verbs.requests import Body
 from streamweave_lab.engine.verbs.table import VerbRow
+from streamweave_lab.errors import StateError
 from streamweave_lab.http.models import CheckDocument, ClusterDocument
 from streamweave_lab.http.problems import Problem, problem_of, to_json
 from streamweave_lab.http.server.access import Limits, RateLimiter, has_token, read_body
@@ -44,6 +45,7 @@ from streamweave_lab.http.server.table_threads import TableThreads
 from streamweave_lab.http.server.tokens import Token
 from streamweave_lab.masking.hiding import hide_in_values
 from streamweave_lab.ops.metrics import prometheus
+from streamweave_lab.recording.archive import Archive
 from streamweave_lab.recording.past import Past
 from streamweave_lab.showing import did_you_mean
 from streamweave_lab.status import health
@@ -53,19 +55,24 @@ from streamweave_lab.status.shards.problems import health_text
 from streamweave_lab.threads import soon_on
 
 
+class Recorded(Protocol):
+    """The private methods of a run by which its record is read."""
+
+    async def _fetch_past(self) -> Past: ...
+
+    def _archive(self) -> Archive | None: ...
+
+
 class Api:
     """The run and the other objects that the handlers of one server share."""
 
-    def __init__(
-        self, run: ServableRun, token: Token, limits: Limits, verify: float, fetch_past: Callable[[], Awaitable[Past]]
-    ) -> None:
+    def __init__(self, run: ServableRun, token: Token, limits: Limits, verify: float, recorded: Recorded) -> None:
         self.run = run
         self.token = token
         self.limits = limits
         self.default_verify = verify
         """Seconds to watch the run after a change of its configuration, unless the request says how long."""
-        self.fetch_past = fetch_past
-        """Returns the recorded history of the run, for GET /past."""
+        self.recorded = recorded
         self.past_lock = asyncio.Lock()
         # A lambda, because `run` may be a weak proxy, and its bound method would keep the run itself in memory.
         self.registry: CollectorRegistry = prometheus.registry(lambda: run.status())
@@ -263,7 +270,30 @@ async def cluster(api: Api, _: Request) -> Response:
 async def past(api: Api, _: Request) -> Response:
     """GET /past: the last minutes of this run, and how earlier runs ended."""
     async with api.past_lock:  # one at a time, because each reads the whole history
-        return await asyncio.to_thread(_model_response, await api.fetch_past())
+        return await asyncio.to_thread(_model_response, await api.recorded._fetch_past())
+
+
+async def timeline(api: Api, _: Request) -> Response:
+    """GET /timeline: the main figures, the edits and the runs of the last week."""
+    return await _from_archive(api, lambda archive: archive.timeline())
+
+
+async def moment(api: Api, request: Request) -> Response:
+    """GET /moment: the recorded Status that is nearest to a time."""
+    at = _number(request.query_params.get("at", ""))
+    if not isfinite(at):
+        raise Problem(422, "invalid", "at must be a wall time in seconds since 1970, such as at=1767225600")
+    return await _from_archive(api, lambda archive: archive.moment(at, request.query_params.get("incident")))
+
+
+async def _from_archive(api: Api, ask: Callable[[Archive], Future[Any]]) -> Response:
+    if (archive := api.recorded._archive()) is None:
+        raise Problem(404, "not-found", "this run keeps no record")
+    async with api.past_lock:
+        try:
+            return await asyncio.to_thread(_model_response, await asyncio.wrap_future(ask(archive)))
+        except StateError as error:
+            raise Problem(404, "not-found", str(error)) from None
 
 
 def _model_response(document: BaseModel | Past, headers: Mapping[str, str] | None = None) -> Response:
@@ -436,14 +466,19 @@ def _describe_error(body: type[Body], error: ErrorDetails) -> str:
 def _wait_seconds(request: Request) -> float:
     """Return the parameter `wait`, by default 0. Raises: Problem 422."""
     text = request.query_params.get("wait", "0")
-    seconds = None
-    if len(text) < 32:  # no sensible number is longer
-        with suppress(ValueError):
-            seconds = float(text)
-    if seconds is None or not 0 <= seconds <= MAX_WAIT_SECONDS:  # the comparison also refuses NaN
+    seconds = _number(text)
+    if not 0 <= seconds <= MAX_WAIT_SECONDS:  # the comparison also refuses NaN
         detail = f"wait must be 0 to {MAX_WAIT_SECONDS:g} seconds, not {text[:40]!r}; to wait longer, ask again"
         raise Problem(422, "invalid", detail)
     return seconds
+
+
+def _number(text: str) -> float:
+    """Return the number in a parameter, or else NaN."""
+    if len(text) < 32:  # no sensible number is longer
+        with suppress(ValueError):
+            return float(text)
+    return nan
 
 
 def _idempotency_key(request: Request) -> str | None:

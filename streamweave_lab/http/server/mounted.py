@@ -99,8 +99,8 @@ class Endpoints:
         internals = internals_of(run)  # the package's private interface of a run
         # Report an event if the graph is so large that the metrics combine ("fold") some of its nodes into one.
         report_folded(internals, run.status(), port_limit())
-        internals._keep_recent()  # record the last minutes, which `_fetch_past` returns for GET /past
-        api = Api(run, self._token, self._limits, self._verify, internals._fetch_past)  # the state of the routes
+        internals._keep_recent()  # for GET /past and /timeline
+        api = Api(run, self._token, self._limits, self._verify, internals)  # the state of the routes
         api.loop = asyncio.get_running_loop()
         api.stream_seconds = STREAM_SECONDS
         self._token.emit_event = internals._tell  # a renewed or broken token file becomes an event of the run

@@ -49,7 +49,8 @@ from streamweave_lab.http.server import endpoints, question_endpoints, table_end
 from streamweave_lab.http.server.access import PROBES, Guard, demand_token
 from streamweave_lab.http.server.endpoints import Answer, Api
 from streamweave_lab.installation import VERSION
-from streamweave_lab.recording.past import Past
+from streamweave_lab.recording.past import Past, PastRun
+from streamweave_lab.recording.timeline import Timeline
 from streamweave_lab.status.document import ConfigStatus, Status
 
 Parameter = Mapping[str, Any]
@@ -122,6 +123,8 @@ TEXT = _parameter("text", "query", "Only items that contain this text, in upper 
 NODE = _parameter("node", "query", "The name of the node.", {"type": "string"}, required=True)
 QUERY = _parameter("query", "query", "A JSON object with the arguments.", {"type": "string"})
 STARTED_AT = _parameter("started_at", "query", "Refuse unless the run has this `started_at`.", {"type": "string"})
+AT = _parameter("at", "query", "Wall time in seconds since 1970.", {"type": "number"}, required=True)
+INCIDENT = _parameter("incident", "query", "The id of an incident: find the first moment that has it.", _SHORT_TEXT)
 ID = _parameter("id", "path", "The id of the operation.", {"type": "string", "minLength": 1}, required=True)
 
 
@@ -218,6 +221,11 @@ TABLE: tuple[Endpoint, ...] = (
         "Secrets are masked.", NodeSettings, parameters=(NODE,), problems=(404,)),
     _get_row("/past", endpoints.past, "The last ten minutes, and the runs before this one",
         "Oldest first: how each run ended, its last Status, and some earlier ones. Earlier runs need a store.", Past),
+    _get_row("/timeline", endpoints.timeline, "The main figures, edits and runs of the last week",
+        "Oldest first. Old points cover more seconds, and keep their peaks. Without a store it reaches back a day.",
+        Timeline, problems=(404,)),
+    _get_row("/moment", endpoints.moment, "The recorded Status that is nearest to a time",
+        "It is `last`. The moments before it give the rates.", PastRun, parameters=(AT, INCIDENT), problems=(404, 422)),
     *map(_question_row, QUESTIONS.values()),
     _table_row("/table", table_endpoints.page, "One page of a node's table, as text",
         "The query may have `sort`, `descending`, `bars`, `start` (up to 10,000 if sorted), and `rows` up to 200."),

@@ -39,6 +39,7 @@ with needing("run.serve()", "ops"):
 
 from types import TracebackType
 
+from streamweave_lab.recording.archive import Archive
 from streamweave_lab.recording.past import Past
 
 _EXPOSED_MESSAGE = (
@@ -106,7 +107,7 @@ def serve(
     internals = internals_of(run)  # the package's private interface of a run
     # Warn with an event if the graph has too many ports of nodes for each to get metrics of its own.
     report_folded(internals, run.status(), port_limit())
-    internals._keep_recent()  # record the last minutes, for GET /past
+    internals._keep_recent()  # for GET /past and /timeline
     thread = _ServerThread(
         run,
         listening,
@@ -208,7 +209,7 @@ class _ServerThread(threading.Thread):
         """The socket, with a limit on connections that have just been opened or are in a TLS handshake."""
         self._link = RunLink(run)
         certfile, keyfile = certificate.files if certificate is not None else (None, None)
-        self._api = Api(cast("ServableRun", self._link), token, limits, verify, self._link._fetch_past)
+        self._api = Api(cast("ServableRun", self._link), token, limits, verify, self._link)
         self._uvicorn = uvicorn.Server(
             uvicorn.Config(
                 application(self._api, hosts, exposed=exposed),
@@ -330,6 +331,10 @@ class RunLink:
     async def _fetch_past(self) -> Past:
         """Return the recorded history of the run."""
         return await internals_of(self._linked_run())._fetch_past()
+
+    def _archive(self) -> Archive | None:
+        """Return what answers questions about the run's past."""
+        return internals_of(self._linked_run())._archive()
 
     def _drop_strong_reference(self) -> None:
         self._strong_run = None
