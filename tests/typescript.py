@@ -31,7 +31,13 @@ from streamweave_lab.status.signals.latency import LatencyStep
 COMMAND = "python -m tests.typescript"
 ROOT = Path(__file__).parent.parent
 FILES: dict[str, tuple[type, ...]] = {
-    "frontend/src/console/run/generated.ts": (messages.Topology, messages.Content, messages.Shard),
+    "frontend/src/console/run/generated.ts": (
+        messages.Topology,
+        messages.Content,
+        messages.Shard,
+        messages.Timeline,
+        messages.Visit,
+    ),
     "frontend/src/console/run/generated_answers.ts": (HotKeys, LatencyStep, Lateness, NodeContents, Profile),
     "frontend/lab/src/generated.ts": (runs.Row,),
 }

@@ -13,7 +13,7 @@ that was attached with `sw.attach`.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 from typing import Any, NamedTuple, Protocol
@@ -22,6 +22,7 @@ from weakref import WeakKeyDictionary
 import traitlets
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.any_run import internals_of
 from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.local_run import LocalRun
@@ -42,13 +43,16 @@ from streamweave_lab.jupyter.panels.drawer import DrawerService
 from streamweave_lab.jupyter.panels.ended_incidents import EndedIncidents
 from streamweave_lab.jupyter.panels.questions import QuestionService
 from streamweave_lab.jupyter.panels.settings import Settings
+from streamweave_lab.jupyter.panels.timeline import TimelineService
 from streamweave_lab.jupyter.report.service import Reports
 from streamweave_lab.jupyter.static_view import static_view
 from streamweave_lab.jupyter.widgets.followers import Follower, Followers
 from streamweave_lab.platforms.messages import for_page
+from streamweave_lab.recording.archive import RunArchive
 from streamweave_lab.showing import show_error
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
+from streamweave_lab.status.incidents.incident import IncidentStatus
 from streamweave_lab.threads import soon_on
 
 
@@ -76,7 +80,7 @@ _SETTLE_POLL_SECONDS = 0.02
 """How often an ended run is asked whether it has settled, that is, whether its final Status is ready."""
 
 
-_RUNS_BEFORE: WeakKeyDictionary[Run, list[KeptRun]] = WeakKeyDictionary()
+_RUNS_BEFORE: WeakKeyDictionary[Run, tuple[list[KeptRun], Sequence[IncidentStatus]]] = WeakKeyDictionary()
 """By successor, what the console of the run before it has seen. A cell that runs again makes a new console."""
 
 
@@ -173,6 +177,8 @@ class Console(BaseWidget):
         self._controls = None if self._loop is None else Controls(run, self._loop, self.send)
         self._services = [make(run, self._loop, self._send_to_pages) for make in _SERVICES]
         self._services += [make(run, self._loop, self._send_to_pages, self._feed) for make in _SERVICES_WITH_FEED]
+        self._timeline = TimelineService(run, self._loop, self._send_to_pages, self.status)
+        self._services.append(self._timeline)
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, Any], dict[str, Any]]:
         data: dict[str, Any] = {"text/plain": repr(self), "text/html": static_view(self.status(), self._feed.failure)}
@@ -280,9 +286,9 @@ class Console(BaseWidget):
 
     def _take_runs_before(self, run: Run) -> bool:
         """Add the past that another console has left for `run`, unless this one has a past. Return whether it did."""
-        runs = None if self._feed.earlier else _RUNS_BEFORE.get(run)
+        runs, incidents = ([], ()) if self._feed.earlier else _RUNS_BEFORE.get(run, ([], ()))
         if runs:
-            self._feed.take_earlier(runs)
+            self._feed.take_earlier(runs, incidents)
         return bool(runs)
 
     def _needs_whole_status(self, run: Execution) -> bool:
@@ -299,6 +305,7 @@ class Console(BaseWidget):
         request = _PastRequest(started_at, any(event.event == "run.previous" for event in status.events))
         if request != self._last_past_request:
             self._last_past_request = request
+            internals_of(run)._keep_recent()  # without a store, the timeline begins now
             self._start_fetch(self._add_past(run))
 
     def _start_fetch(self, work: Coroutine[Any, Any, None]) -> None:
@@ -330,7 +337,10 @@ class Console(BaseWidget):
         if self._run is not None:  # the end of the run before is shown first
             self._loop.call_later(_SETTLE_POLL_SECONDS, self._show_successor, run)
             return
-        _RUNS_BEFORE[run] = self._feed.runs()
+        _RUNS_BEFORE[run] = self._feed.runs(), self._feed.incidents
+        before, archive = self._timeline.archive(), run._archive()
+        if isinstance(before, RunArchive) and isinstance(archive, RunArchive):
+            archive.in_memory.follow(before.in_memory)
         self.followers.move_to(run)
         has_only_fed_others = self.followers.had_any and not self._outputs
         if not self._is_dismissed and not has_only_fed_others:

@@ -16,8 +16,8 @@ from streamweave_lab.engine.profiling.sources import cell_name
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter.frame_signals import OF_NODE, OF_SINK
 from streamweave_lab.jupyter.frames import events, frame, layout, summary_message
-from streamweave_lab.jupyter.history import HISTORY_BYTES, Entry, History, Moment
-from streamweave_lab.jupyter.messages import EarlierRun, NodeRefusal, Plain, ShownEnd, Summary, plain
+from streamweave_lab.jupyter.history import HISTORY_BYTES, History, Moment
+from streamweave_lab.jupyter.messages import Change, EarlierRun, NodeRefusal, Plain, ShownEnd, Summary, Visit, plain
 from streamweave_lab.recording.moments import history_of
 from streamweave_lab.recording.past import PastRun, choose_runs
 from streamweave_lab.showing import instant
@@ -101,7 +101,7 @@ class KeptRun:
             traceback=None if failure is None else failure.traceback,
         )
 
-    def replay(self, present: Status) -> tuple[list[bytes], dict[str, Entry]]:
+    def replay(self, present: Status) -> tuple[list[bytes], dict[str, Change]]:
         """Return the frames in the layout of `present`, and by the index of a frame what else changed at it.
 
         The last Status is added as a final frame.
@@ -112,20 +112,34 @@ class KeptRun:
         return _translated([*frames, frame(last)], last, present), changes
 
     def message(self, present: Status) -> Plain[EarlierRun]:
-        """Return this run's row in the console's tab Runs: its end, its errors, and how the graph has changed since."""
+        """Return this run's entry for a page: its end, its errors, and how the graph has changed since."""
         last = self.last
         then, now = ({node.name for node in status.nodes} for status in (last, present))
         run = EarlierRun(
             **vars(self.shown_end()),
             events=events(last.events)[:MAX_EVENTS],
-            refusals=[
-                plain(NodeRefusal(node=node.name, **vars(kind))) for node in last.nodes for kind in node.refusals
-            ],
+            refusals=_refusals(last),
             checkpoints=[plain(each) for each in history_of(last)],
             added=sorted(now - then),
             removed=sorted(then - now),
         )
         return plain(run)
+
+
+def visit_to(run: PastRun, present: Status) -> tuple[Visit, bytes]:
+    """Return what a page needs to show the last moment of `run`, and its frames in the layout of `present`."""
+    last = run.last
+    visit: Visit = {
+        "summary": _summary_then(last),
+        "events": events(last.events),
+        "refusals": _refusals(last),
+        "checkpoints": [plain(each) for each in history_of(last)],
+    }
+    return visit, b"".join(_translated(map(frame, (*run.moments, last)), last, present))
+
+
+def _refusals(status: Status) -> list[Plain[NodeRefusal]]:
+    return [plain(NodeRefusal(node=node.name, **vars(kind))) for node in status.nodes for kind in node.refusals]
 
 
 def within_limits(runs: Sequence[KeptRun]) -> tuple[KeptRun, ...]:
@@ -149,19 +163,18 @@ def add_past(history: History, run: PastRun, zero: float) -> None:
     """
     began = (run.last.ended_at or run.last.taken_at) - run.last.uptime  # in wall time, as events are
     moments = [Moment(zero + each.uptime, frame(each), _summary_then(each)) for each in run.moments]
-    history.prepend(moments, [(zero + each.at - began, dict(events([each])[0])) for each in reversed(run.last.events)])
+    history.prepend(moments, [(zero + each.at - began, events([each])[0]) for each in reversed(run.last.events)])
 
 
-def _summary_then(status: Status) -> Entry:
+def _summary_then(status: Status) -> Summary:
     """Return the console's summary (state, bottleneck and the like) for a Status from the past."""
-    summary: Summary = {
+    return {
         **summary_message(summary_of(status)),
         "resumed": None,
         "slots": slots_by_load(status),
         "edited": edit_findings(status),
         "failure": None,
     }
-    return dict(summary)
 
 
 def _translated(frames: Iterable[bytes], old: Status, new: Status) -> list[bytes]:

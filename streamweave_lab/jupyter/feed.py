@@ -50,6 +50,7 @@ from streamweave_lab.status.document import MAX_EVENTS, EventStatus, Status
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.findings import edit_findings, slots_by_load
 from streamweave_lab.status.incidents.incident import IncidentStatus
+from streamweave_lab.status.incidents.memory import Memory
 from streamweave_lab.status.incidents.standing import incidents_of
 from streamweave_lab.status.progress import ProgressMeter
 from streamweave_lab.status.signals.figures import CheckpointRecord
@@ -142,6 +143,8 @@ class Feed:
         """The contents of the failure panel. The console sets them when the run has failed."""
         self.incidents: Sequence[IncidentStatus] = ()
         """As the run last listed them, with the ended ones. `panels/ended_incidents.py` keeps and sends them."""
+        self.earlier_incidents: Sequence[IncidentStatus] = ()
+        """Those that a console has seen in the runs before this one."""
         self.incidents_seen: object = ()
         """A value that changes when an incident begins or ends, also if it did both between two reads."""
         self.can_mute = False
@@ -225,7 +228,7 @@ class Feed:
         if is_history_due or (ended and not self._is_over):
             self._kept_at = now
             new_events = reversed(self._events_for_history.find_in(status.events))
-            self.history.add(now, packed, dict(self._summary_message(summary)), map(dict, new_events))
+            self.history.add(now, packed, self._summary_message(summary), new_events)
         self._note_change(summary, without_clocks(packed, numbers), rows, now)
         if ended:
             if self._is_over:
@@ -288,8 +291,10 @@ class Feed:
         """Return the earlier runs and this one, oldest first."""
         return [*self.earlier, *([KeptRun(self._last_reported, self.history)] if self._last_reported else [])]
 
-    def take_earlier(self, runs: list[KeptRun]) -> None:
-        """Make these the runs before this one, as far as they fit."""
+    def take_earlier(self, runs: list[KeptRun], incidents: Sequence[IncidentStatus]) -> None:
+        """Make these the runs before this one, as far as they fit. Their open incidents have ended with them."""
+        if runs:
+            self.earlier_incidents = Memory(incidents=tuple(incidents)).closed(runs[-1].last.taken_at).incidents
         self.earlier = within_limits(runs)
         self.left_out += len(runs) - len(self.earlier)
         self._edition += 1
@@ -338,7 +343,7 @@ class Feed:
 
     def _begin_new_run(self) -> None:
         """Keep the run among the earlier ones, because its process was restarted and has a new run."""
-        self.take_earlier(self.runs())
+        self.take_earlier(self.runs(), self.incidents)
         self.history = History()
         self._meter = ProgressMeter()
         self._last_reported = None

@@ -27,7 +27,15 @@ from streamweave_lab.showing import show
 from streamweave_lab.status.counters import DECLARED
 from streamweave_lab.status.diagnosis.conditions import disorder_at, mixed_by_shards, sentences_on
 from streamweave_lab.status.diagnosis.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
-from streamweave_lab.status.document import ConfigStatus, EventStatus, NodeStatus, Status, WorkAhead, shards_text
+from streamweave_lab.status.document import (
+    ROUTINE_EVENTS,
+    ConfigStatus,
+    EventStatus,
+    NodeStatus,
+    Status,
+    WorkAhead,
+    shards_text,
+)
 from streamweave_lab.status.ending import ENDED, ending
 from streamweave_lab.status.findings import change_of, enough_seconds
 from streamweave_lab.status.lag import longest_wait
@@ -271,10 +279,10 @@ def settings(config: ConfigStatus | None) -> messages.Config | None:
 
 
 def events(newest_first: Iterable[EventStatus]) -> list[messages.RunEvent]:
-    """Return the events, newest first. Repeated events of a node are one entry, which says how often."""
+    """Return the events, newest first. Repetitions are one entry, which says how often."""
     entries: dict[object, messages.RunEvent] = {}
     for i, e in enumerate(newest_first):
-        entry_key = (e.event, e.node) if e.node else i  # events without a node are never merged
+        entry_key = (kind := _kind_of(e)) or i
         times = 1 + (e.suppressed or 0)  # with the repetitions that were left out before it
         if entry_key in entries:
             entries[entry_key]["times"] += times
@@ -289,9 +297,20 @@ def events(newest_first: Iterable[EventStatus]) -> list[messages.RunEvent]:
             "asked": _who_and_why(e),
             "times": times,
         }
+        if kind:
+            entries[entry_key]["kind"] = kind
         if (change := change_of(e)) is not None:
             entries[entry_key]["change"] = change
     return list(entries.values())
+
+
+def _kind_of(event: EventStatus) -> str | None:
+    """Return what the repetitions of an event have in common; None if each such event tells a story of its own."""
+    if event.event in ROUTINE_EVENTS:
+        return f"{event.event} {event.node}"
+    if event.node is None or event.event.startswith(("incident.", "finding.")):
+        return None
+    return f"{event.event} {event.node} {event.code} {event.subject} {event.error or event.message}"
 
 
 def _who_and_why(event: EventStatus) -> str | None:

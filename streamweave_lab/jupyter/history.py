@@ -9,11 +9,12 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from math import inf
 from operator import itemgetter
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from streamweave_lab.jupyter.messages import Change, RunEvent, Summary
 from streamweave_lab.status.document import ROUTINE_EVENTS
 
 HISTORY_SECONDS = 600
@@ -28,16 +29,13 @@ _FREQUENT_SECONDS = 10.0
 _MIN_GAP_SECONDS = 0.9
 """`prepend` leaves out frames that are closer than this to the first one that is there."""
 
-Entry = dict[str, Any]
-"""A summary or an event, ready for JSON."""
-
 
 class Moment(NamedTuple):
     """A frame, with its time and the summary of that time."""
 
     at: float
     frame: bytes
-    summary: Entry
+    summary: Summary
 
 
 class History:
@@ -45,8 +43,8 @@ class History:
 
     def __init__(self) -> None:
         self._moments: list[Moment] = []
-        self._rare: deque[tuple[float, Entry]] = deque(maxlen=_MAX_EVENTS)
-        self._frequent: deque[tuple[float, Entry]] = deque(maxlen=_MAX_EVENTS)
+        self._rare: deque[tuple[float, RunEvent]] = deque(maxlen=_MAX_EVENTS)
+        self._frequent: deque[tuple[float, RunEvent]] = deque(maxlen=_MAX_EVENTS)
         self._next_kept_at: dict[tuple[str, str | None], float] = {}
         """By event and node: when the next such frequent event will be kept."""
 
@@ -56,7 +54,7 @@ class History:
     def __iter__(self) -> Iterator[bytes]:
         return (moment.frame for moment in self._moments)
 
-    def prepend(self, moments: Iterable[Moment], events: Iterable[tuple[float, Entry]]) -> None:
+    def prepend(self, moments: Iterable[Moment], events: Iterable[tuple[float, RunEvent]]) -> None:
         """Put earlier frames and events, oldest first, before those that are there.
 
         Up to and including the time of the present first frame, `events` replace the kept ones; later ones are ignored.
@@ -72,7 +70,7 @@ class History:
         for at, event in (*earlier, *later):
             self._add_event(at, event)
 
-    def add(self, now: float, frame: bytes, summary: Entry, events: Iterable[Entry]) -> None:
+    def add(self, now: float, frame: bytes, summary: Summary, events: Iterable[RunEvent]) -> None:
         """Keep a frame, and the events since the previous frame, which are given oldest first."""
         first = bisect_left(self._moments, now - HISTORY_SECONDS, key=lambda moment: moment.at)
         kept = [*self._moments[first:], Moment(now, frame, summary)]
@@ -84,7 +82,7 @@ class History:
         for event in events:
             self._add_event(now, event)
 
-    def _add_event(self, now: float, event: Entry) -> None:
+    def _add_event(self, now: float, event: RunEvent) -> None:
         if event["event"] not in ROUTINE_EVENTS:  # those are kept apart, so that they push out no others
             self._rare.append((now, event))
             return
@@ -93,14 +91,14 @@ class History:
             self._next_kept_at[kind] = now + _FREQUENT_SECONDS
             self._frequent.append((now, event))
 
-    def replay(self) -> tuple[list[bytes], dict[str, Entry]]:
+    def replay(self) -> tuple[list[bytes], dict[str, Change]]:
         """Return the frames, and by the index of a frame what changed with it: fields of the summary, and events.
 
         The indexes are text, because they are keys in JSON. The events of a frame are newest first.
         """
         moments = self._moments
-        changes: dict[str, Entry] = {}
-        before: Entry = {}
+        changes: dict[str, Change] = {}
+        before: Mapping[str, object] = {}
         for i, (_, _, summary) in enumerate(moments):
             if summary != before:
                 changed = {name: value for name, value in summary.items() if i == 0 or before[name] != value}

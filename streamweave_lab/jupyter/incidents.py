@@ -14,9 +14,6 @@ from streamweave_lab.status.incidents.standing import incidents_of
 from streamweave_lab.status.incidents.texts import lines_of
 from streamweave_lab.status.signals.figures import Finding
 
-DAY_SECONDS = 86_400
-"""How far back the console lists ended incidents."""
-_MOST_ENDED = 100
 _WHOLE_EFFECTS = 5
 """Of further effects, a page gets only node and cause. Sentences have figures that change, and are then sent again."""
 
@@ -48,8 +45,8 @@ def open_rows(status: Status) -> list[messages.Incident]:
 
 
 def ended_rows(incidents: Iterable[IncidentStatus]) -> list[messages.Incident]:
-    """Return the first hundred of those that have ended, likewise."""
-    return [_row(each, None) for each in incidents if each.ended is not None][:_MOST_ENDED]
+    """Return those that have ended, likewise."""
+    return [_row(each, None) for each in incidents if each.ended is not None]
 
 
 def _row(incident: IncidentStatus, limit: str | None) -> messages.Incident:

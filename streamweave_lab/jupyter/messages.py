@@ -273,8 +273,10 @@ class RunEvent(TypedDict):
     asked: str | None
     """Who has caused it, and why."""
     times: int
+    kind: NotRequired[str]
+    """Events of one kind are repetitions of each other, and become one entry."""
     change: NotRequired[str]
-    """Of a change of the configuration: what has changed."""
+    """Of a change of the configuration or the code: what has changed."""
 
 
 class Config(TypedDict):
@@ -369,6 +371,36 @@ class EarlierRun(ShownEnd):
     removed: list[str]
 
 
+class RunOnTimeline(TypedDict):
+    """A run of the last week."""
+
+    number: int
+    started_at: float | None
+    at: float | None
+    """When it ended, if it has."""
+    outcome: str
+    """Words that follow "the run"."""
+    is_bad: bool
+
+
+class Timeline(TypedDict):
+    """The answer to "timeline"."""
+
+    points: dict[str, list[float]]
+    """For each field of `Point` in recording/points.py, its values."""
+    edits: list[RunEvent]
+    runs: list[RunOnTimeline]
+
+
+class Visit(TypedDict):
+    """The answer to "moment". Its frames are those up to that moment."""
+
+    summary: Summary
+    events: list[RunEvent]
+    refusals: list[Plain[NodeRefusal]]
+    checkpoints: list[Plain[CheckpointRecord]]
+
+
 class News(TypedDict, total=False):
     """Whatever has changed."""
 
@@ -380,7 +412,7 @@ class News(TypedDict, total=False):
     incidents: list[Incident]
     """Of a beat: they replace those of the summary."""
     ended_incidents: list[Incident]
-    """Those of the last day, newest first."""
+    """Those of the last week, newest first."""
     advice: Sequence[AdviceRow]
     config: Config | None
     shards: Mapping[str, Mapping[str, object] | None]

@@ -16,11 +16,12 @@ from streamweave_lab.engine.protocol import Run
 from streamweave_lab.errors import StateError
 from streamweave_lab.jupyter.display import run_bundle
 from streamweave_lab.jupyter.feed import Feed
-from streamweave_lab.jupyter.incidents import DAY_SECONDS
 from streamweave_lab.jupyter.report.markup import tag
 from streamweave_lab.jupyter.report.page import FEEDS, write_report
+from streamweave_lab.recording.archive import RecordArchive
 from streamweave_lab.recording.past import past_in
 from streamweave_lab.recording.reading import Record, RecordedRun, index_of_run, read_record
+from streamweave_lab.recording.timeline import WEEK_SECONDS
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.diagnosis.causes import Explanation
@@ -52,8 +53,9 @@ class OpenedRecord:
         self.ends = record.ends
         """How each run ended, and also each later attempt to start in which no run began."""
         self._record = record
+        self._shown_runs = record.runs[: index + 1]
         self._feed = Feed()
-        past = past_in(record.runs[: index + 1], _MAX_MOMENTS)
+        past = past_in(self._shown_runs, _MAX_MOMENTS)
         end = record.runs[index].end  # its number, and how it ended or stands
         if not past.runs or past.runs[-1].end != end:  # `past` lacks the run that was asked for
             raise StateError(f"the figures of run {end.number} cannot be read; choose another with run=. {record}")
@@ -67,7 +69,7 @@ class OpenedRecord:
         until = last.ended_at or last.taken_at
         self.kept_incidents = tuple(each for each in record.incidents if each.began <= until)
         """Those of this run and the runs before, newest first. The report asks for them."""
-        self._feed.incidents = Incidents(self.kept_incidents).since(until - DAY_SECONDS)
+        self._feed.incidents = Incidents(self.kept_incidents).since(until - WEEK_SECONDS)
         FEEDS[cast("Run", self)] = self._feed  # there the report finds the history
 
     def __repr__(self) -> str:
@@ -76,6 +78,9 @@ class OpenedRecord:
     def _repr_mimebundle_(self, **_: Any) -> Any:
         data, metadata = run_bundle(cast("Run", self))
         return data | {"text/plain": repr(self), "text/html": data["text/html"] + tag("pre", repr(self))}, metadata
+
+    def _archive(self) -> RecordArchive:
+        return RecordArchive(replace(self._record, runs=self._shown_runs))
 
     def status(self) -> Status:
         """Return the last Status of the run. That of a killed run is "failed"; that of one that goes on is stale."""

@@ -19,7 +19,7 @@ _SHORTEST_ON_WORKERS = 4.5
 """Workers report in bursts."""
 _LARGEST = 1e30
 """A much larger number would not fit into the stored float."""
-_STORED = Struct("<d12f")
+_STORED = Struct("<d13f")
 """The fields of a point after `at`, which is in the header of its entry."""
 
 
@@ -41,6 +41,7 @@ class Point(NamedTuple):
     backlog: float
     latency: float
     """The 99th percentile at the slowest sink."""
+    median_latency: float
     age: float
     """The data age of the oldest sink."""
     lag: float
@@ -101,7 +102,9 @@ def _levels(status: Status) -> Iterator[float]:
 
     nodes, frontier = status.nodes, status.frontier
     yield known((node.backlog for node in nodes if node.role == "source"), sum)
-    yield known(node.latency.p99 for node in nodes if node.role == "sink" and node.latency)
+    latencies = [node.latency for node in nodes if node.role == "sink" and node.latency]
+    yield known(each.p99 for each in latencies)
+    yield known(each.median for each in latencies)
     yield known(node.data_age for node in nodes)
     yield known(max(0.0, node.newest - frontier) for node in nodes if frontier is not None and node.newest is not None)
     yield known(each.memory_bytes for each in status.processes)

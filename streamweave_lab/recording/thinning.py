@@ -11,7 +11,7 @@ from streamweave_lab.recording.points import merged, points_in
 
 _POINTS_IN_SEGMENT = 0.05
 """Points are merged only if they take more than this share of a segment."""
-_POINT_BYTES = 80
+_POINT_BYTES = 81
 _PINNED_SEGMENTS = 3
 """Pinned entries may take the room of so many segments. An incident that flaps for days would take more."""
 _MERGED_WIDTH = 2.5

@@ -32,7 +32,7 @@ import { timelinePanel } from "./timeline/panel.js";
 function page(link: Link, selection: Selection, redraw: () => void): Page {
   const { store } = link;
   const controls = buttons(link, store, () => below.show("Settings"));
-  const timeline = timelinePanel(link, selection);
+  const timeline = timelinePanel(link);
   const head = header(store, controls.element, controls.outcome, selection);
   const news = notice(store);
   const failure = failurePanel(store, selection);

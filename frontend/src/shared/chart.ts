@@ -7,7 +7,9 @@ import uPlot from "uplot";
 import { button, h, type Part, setAttribute, setText, setVisible } from "../console/parts/dom.js";
 import { clock, dated, elapsed, rate } from "../console/parts/format.js";
 import { plain, type Words, type Writer } from "../console/parts/names.js";
-import type { Mark, Moment } from "../console/run/moments.js";
+import { type Happening, marksBetween } from "../console/run/happenings.js";
+import type { Moment } from "../console/run/moments.js";
+import { evenly, type Figure, pointsOf } from "../console/run/points.js";
 import type { Store } from "../console/run/store.js";
 import { COLOURS, coloursOf, smoothed, windowFor } from "./lines.js";
 
@@ -22,14 +24,21 @@ const FRACTIONS = [6, 5, 4, 3, 2, 1].flatMap((power) => [1, 2, 5].map((step) => 
 /** Round lengths of time, for the ticks of an axis. */
 const SECONDS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43_200, ...DAYS];
 
+const BINS = 600;
+/** A chart whose points cover so many seconds needs no smoothing. */
+const WIDE_BIN = 4;
+const PEAKS: Partial<Record<Figure, Figure>> = { rate: "peak_rate", errors: "peak_errors" };
+
+type Time = Pick<Moment, "clock" | "at">;
+
 export interface ChartOptions {
   label: string;
   /** The names of the lines. */
   names: Words[];
   /** Makes links of the nodes in `names`. */
   write?: Writer;
-  /** The moments, and for each line its values at them. */
-  data(): { moments: Moment[]; lines: number[][] };
+  /** The moments, and for each line its values at them. Lines that come with `peaks` are means already. */
+  data(zoom: [number, number] | null): { moments: Time[]; lines: number[][]; peaks?: number[][] };
   format(value: number): string;
   /** False if the axis need not begin at 0. Such lines are never smoothed. */
   fromZero?: boolean;
@@ -78,6 +87,26 @@ export function figureChart(
   return new Chart(store, { names: Object.keys(lines), data, axisWidth: 68, ...options });
 }
 
+/** A chart of figures of the whole run, over the span of the timeline. */
+export function pointChart(
+  store: Store,
+  figures: Record<string, Figure>,
+  options: Omit<ChartOptions, "names" | "data">,
+): Required<Part> {
+  const data = (zoom: [number, number] | null) => {
+    const bins = evenly(pointsOf(store), ...(zoom ?? store.window()), BINS);
+    const known = bins.slice(
+      bins.findIndex(({ seconds }) => seconds),
+      bins.findLastIndex(({ seconds }) => seconds) + 1,
+    );
+    const read = (names: Figure[]) => names.map((name) => known.map((bin) => bin[name]));
+    const names = Object.values(figures);
+    const peaks = known[1]?.at - known[0]?.at >= WIDE_BIN ? read(names.map((name) => PEAKS[name] ?? name)) : undefined;
+    return { moments: known.map(({ at }) => ({ clock: at, at })), lines: read(names), peaks };
+  };
+  return new Chart(store, { names: Object.keys(figures), data, axisWidth: 68, ...options });
+}
+
 const knownColours = new WeakMap<Store, Map<string, string>>();
 
 /** The colours of a run's lines, by name. Neighbours in the graph begin with different ones. */
@@ -104,9 +133,10 @@ export class Chart implements Part {
   });
   private plot?: uPlot;
   private zoom: [number, number] | null = null;
-  private marks: Mark[] = [];
+  private marks: Happening[] = [];
   /** The line that stands out, because the pointer is on it or on its key. */
   private lit: number | null = null;
+  private measured: number[][] = [];
   private isSmoothed = false;
   private width = 0;
   private ink = "";
@@ -138,21 +168,25 @@ export class Chart implements Part {
   update = (): void => {
     if (!this.width) return;
     this.ink = getComputedStyle(this.box).color;
-    const state = `${this.store.seconds.at(-1)?.clock} ${this.width} ${this.ink} ${this.zoom} ${this.store.span} ${this.store.edition}`;
+    const { store } = this;
+    const newest = Math.floor((store.timeline.seconds.at(-1)?.clock ?? 0) / (store.span / BINS));
+    const shown = `${store.seconds.at(-1)?.clock} ${newest} ${store.recordedPoints.length} ${store.endedIncidents.length}`;
+    const state = `${shown} ${this.width} ${this.ink} ${this.zoom} ${store.span} ${store.edition}`;
     if (state === this.drawn) return;
     this.drawn = state;
-    const { moments, lines } = this.options.data();
+    const { moments, lines, peaks } = this.options.data(this.zoom);
     const times = moments.map((moment) => moment.clock);
-    this.marks = this.store.marks(moments);
+    this.marks = marksBetween(store, times[0], times[times.length - 1]);
     this.plot ??= new uPlot(this.settings(), undefined, this.box);
     if (this.plot.width !== this.width) this.plot.setSize({ width: this.width, height: this.plot.height });
-    const all = [...lines, ...this.meansOf(moments, lines)];
+    this.measured = lines;
+    const all = [...(peaks ?? lines), ...this.meansOf(moments, lines, peaks !== undefined)];
     this.plot.setData([times, ...all.map((line) => line.map((value) => (Number.isFinite(value) ? value : null)))]);
     const span = times.length ? `from ${clock(times[0])} to ${clock(times[times.length - 1])}` : "without points";
-    const marked = this.marks.map((mark) => `at ${clock(mark.clock)} ${mark.text}`);
+    const marked = this.marks.map((mark) => `at ${clock(mark.at)} ${mark.mark || mark.label}`);
     setAttribute(this.box, "aria-label", [`${this.options.label} ${span}`, ...marked].join("; "));
     setAttribute(this.box, "data-points", times.length);
-    setAttribute(this.box, "data-restarts", this.marks.filter((mark) => mark.isRestart).length);
+    setAttribute(this.box, "data-restarts", this.marks.filter(({ kind }) => kind === "start").length);
     this.showValues(this.plot);
   };
 
@@ -174,12 +208,12 @@ export class Chart implements Part {
   }
 
   /** Return the lines as they are drawn, and say below the chart if they are smoothed. */
-  private meansOf(moments: Moment[], lines: number[][]): number[][] {
+  private meansOf(moments: Time[], lines: number[][], areMeans: boolean): number[][] {
     const [from, to] = this.zoom ?? [-Infinity, Infinity];
     const seen = moments.filter(({ clock }) => clock >= from && clock <= to);
     const span = seen.length ? seen[seen.length - 1].at - seen[0].at : 0; // without the time between runs
-    const seconds = this.options.fromZero === false ? 0 : windowFor(span, SECONDS);
-    this.isSmoothed = seconds > 0;
+    const seconds = this.options.fromZero === false || areMeans ? 0 : windowFor(span, SECONDS);
+    this.isSmoothed = seconds > 0 || areMeans;
     setText(this.smoothing, seconds ? `smoothed over ${elapsed(seconds)}` : "");
     setAttribute(this.smoothing, "title", "A moving mean. The faint lines and the figures are as measured.");
     const times = moments.map(({ clock }) => clock);
@@ -234,31 +268,39 @@ export class Chart implements Part {
     this.update();
   }
 
-  /** Show the values under the pointer, or else the newest. A mark near the pointer has its whole text as a tooltip. */
+  /** Show the values under the pointer, or else those of the moment that is shown. A mark near the pointer has its whole text as a tooltip. */
   private showValues(plot: uPlot): void {
     const { cursor, data } = plot;
     const pointer = cursor.left ?? -1;
-    const near = this.marks.filter((mark) => pointer >= 0 && Math.abs(plot.valToPos(mark.clock, "x") - pointer) < NEAR);
-    setAttribute(this.box, "title", near.map((mark) => `${clock(mark.clock)} ${mark.text}`).join("\n") || null);
-    const at = cursor.idx ?? data[0].length - 1;
+    const [from, to] = [-NEAR, NEAR].map((pixels) => plot.posToVal(pointer + pixels, "x"));
+    const near = this.marks.filter((mark) => pointer >= 0 && mark.until >= from && mark.at <= to);
+    setAttribute(this.box, "title", near.map((mark) => `${clock(mark.at)} ${mark.sentence}`).join("\n") || null);
+    const { moment, last } = this.store;
+    const at = cursor.idx ?? (moment !== null && last ? plot.valToIdx(last.clock) : data[0].length - 1);
     setText(
       this.time,
       data[0][at] === undefined ? "A chart needs two seconds of the run." : `at ${this.store.timeText(data[0][at])}`,
     );
     for (const [i, element] of this.values.entries()) {
-      const value = data[i + 1]?.[at] ?? null;
-      setText(element, value === null ? "–" : this.options.format(value));
+      const value = this.measured[i]?.[at];
+      setText(element, Number.isFinite(value) ? this.options.format(value) : "–");
     }
   }
 
-  /** Draw an upright line for each mark. Its text is above the chart, on the side that has room for it. */
+  /** Draw a band for each incident, and an upright line for each other mark. Its text is above the chart, on the side that has room for it. */
   private drawMarks(plot: uPlot): void {
     const { ctx, bbox } = plot;
     const scale = devicePixelRatio;
     const end = bbox.left + bbox.width;
     const placed = this.marks
-      .map(({ clock, text }) => ({ x: Math.round(plot.valToPos(clock, "x", true)), text }))
-      .filter(({ x }) => x >= bbox.left && x <= end);
+      .filter(({ mark }) => mark)
+      .map(({ at, until, mark, kind, tone }) => {
+        const [x, right] = [at, Math.min(until, this.store.now())].map((each) => plot.valToPos(each, "x", true));
+        return { x: Math.round(Math.max(x, bbox.left)), right: Math.min(right, end), text: mark, kind, tone };
+      })
+      .filter(({ x, right }) => right >= bbox.left && x <= end);
+    const style = getComputedStyle(this.box);
+    const colours: Record<string, string> = { warning: "--sw-low", failed: "--sw-high" };
     const gap = 4 * scale;
     const top = bbox.top - (ABOVE - 2) * scale;
     ctx.save();
@@ -269,8 +311,11 @@ export class Chart implements Part {
       textBaseline: "top",
     });
     let taken = bbox.left; // up to here there is text already
-    for (const [i, { x, text }] of placed.entries()) {
-      ctx.fillRect(x, top, scale, bbox.top + bbox.height - top);
+    for (const [i, { x, right, text, kind, tone }] of placed.entries()) {
+      if (kind === "incident")
+        ctx.fillStyle = faded(colours[tone] ? style.getPropertyValue(colours[tone]) : this.ink, 0.14);
+      ctx.fillRect(x, top, kind === "incident" ? Math.max(3 * scale, right - x) : scale, bbox.top + bbox.height - top);
+      ctx.fillStyle = this.ink;
       const before = x - taken - 2 * gap;
       const after = (placed[i + 1]?.x ?? ctx.canvas.width) - x - 2 * gap;
       const isAfter = after >= Math.min(before, ctx.measureText(text).width);
@@ -279,6 +324,10 @@ export class Chart implements Part {
       ctx.fillText(shown, isAfter ? x + gap : x - gap - width, top);
       taken = isAfter ? x + gap + width : x;
     }
+    const { moment, last } = this.store;
+    const shown = moment !== null && last ? plot.valToPos(last.clock, "x", true) : NaN;
+    ctx.fillStyle = style.getPropertyValue("--sw-brand");
+    if (shown >= bbox.left && shown < end - scale) ctx.fillRect(shown - scale, bbox.top, 2 * scale, bbox.height);
     ctx.restore();
   }
 

@@ -9,8 +9,11 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.questions.incidents import IncidentsQuestion
 from streamweave_lab.engine.questions.routing import ask_run
-from streamweave_lab.jupyter.incidents import DAY_SECONDS, ended_rows
+from streamweave_lab.jupyter.incidents import ended_rows
 from streamweave_lab.jupyter.panels.answering import when_done
+from streamweave_lab.recording.timeline import WEEK_SECONDS
+from streamweave_lab.status.incidents.ledger import KEPT
+from streamweave_lab.status.incidents.memory import newest_first
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -23,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class EndedIncidents:
-    """Puts the incidents of the last day into the `Feed` for new pages, and sends them to the others."""
+    """Puts the incidents of the last week into the `Feed` for new pages, and sends them to the others."""
 
     verbs: frozenset[str] = frozenset()
 
@@ -52,11 +55,14 @@ class EndedIncidents:
 
     def _ask(self) -> None:
         if self._run is not None:
-            when_done(ask_run(self._run, IncidentsQuestion(DAY_SECONDS)), self._loop, self._take)
+            when_done(ask_run(self._run, IncidentsQuestion(WEEK_SECONDS)), self._loop, self._take)
 
     def _take(self, answer: Future[Incidents]) -> None:
         if answer.cancelled() or answer.exception():  # its process is gone, or has an older release
             return
-        before, self._feed.incidents = self._feed.incidents, answer.result()
+        before = self._feed.incidents
+        # Without a store, a run does not know the incidents of the runs before it.
+        by_id = {each.id: each for each in (*self._feed.earlier_incidents, *answer.result())}
+        self._feed.incidents = newest_first(by_id.values())[:KEPT]
         if (rows := ended_rows(self._feed.incidents)) != ended_rows(before):
             self._send({"ended_incidents": rows})

@@ -1,13 +1,11 @@
-// The tab Charts: throughput, latency, data age, memory and event time over the last ten minutes, or over a record.
+// The charts of History. Those of the whole run cover the timeline's span, and those of nodes the moments that the page has.
 
-import "./history.css";
-import { figureChart, MOST_LINES, rateChart } from "../../shared/chart.js";
-import { button, h, type Part, setLongText, setText, setVisible } from "../parts/dom.js";
-import { bareTime, bytes, duration, elapsed, percent } from "../parts/format.js";
+import { figureChart, MOST_LINES, pointChart, rateChart } from "../../shared/chart.js";
+import { h, type Part, setLongText, setVisible } from "../parts/dom.js";
+import { bareTime, bytes, duration, elapsed, percent, rate, shortCount } from "../parts/format.js";
 import { linkWriter } from "../parts/names.js";
 import type { Selection } from "../parts/selection.js";
-import { oldestAge, stateBytes } from "../run/figures.js";
-import { SECONDS_KEPT } from "../run/moments.js";
+import { type Figure, pointsOf } from "../run/points.js";
 import type { Store } from "../run/store.js";
 
 export function chartsPanel(store: Store, selection: Selection): Part {
@@ -17,13 +15,13 @@ export function chartsPanel(store: Store, selection: Selection): Part {
   let ofNode: Part[] = [];
   let chosen: string | null = null;
   return {
-    element: h("div", { class: "sw-charts" }, throughput.element, grid),
+    element: h("div", { class: "sw-charts" }, grid, throughput.element),
     update() {
       if (chosen !== selection.node) {
         chosen = selection.node;
         for (const each of ofNode) each.close?.();
         ofNode = chosen === null ? [] : chartsOfNode(store, chosen);
-        grid.replaceChildren(...[...ofNode, ...ofRun].map((each) => each.element));
+        grid.replaceChildren(...[...ofRun, ...ofNode].map((each) => each.element));
       }
       for (const each of [throughput, ...ofNode, ...ofRun]) each.update();
     },
@@ -33,12 +31,9 @@ export function chartsPanel(store: Store, selection: Selection): Part {
   };
 }
 
-/** A chart under its label. It is hidden while no moment has one of its figures. */
-function titled(...[store, lines, options]: Parameters<typeof figureChart>): Part {
-  const chart = figureChart(store, lines, options);
-  const element = h("div", { hidden: true }, h("h3", { class: "sw-short" }, options.label), chart.element);
-  const isKnown = () =>
-    Object.values(lines).some((read) => store.timeline.seconds.some((moment) => !Number.isNaN(read(moment))));
+/** A chart under its label. It is hidden until one of its figures is known. */
+function under(label: string, chart: Required<Part>, isKnown: () => boolean): Part {
+  const element = h("div", { hidden: true }, h("h3", { class: "sw-short" }, label), chart.element);
   const update = () => {
     if (element.hidden) setVisible(element, isKnown());
     chart.update();
@@ -46,30 +41,35 @@ function titled(...[store, lines, options]: Parameters<typeof figureChart>): Par
   return { element, update, close: chart.close };
 }
 
+function titled(...[store, lines, options]: Parameters<typeof figureChart>): Part {
+  const isKnown = () => Object.values(lines).some((read) => store.seconds.some((each) => !Number.isNaN(read(each))));
+  return under(options.label, figureChart(store, lines, options), isKnown);
+}
+
 function chartsOfRun(store: Store): Part[] {
-  const times = { format: duration, timed: true, axisWidth: 84 };
+  let known = { second: NaN, points: pointsOf(store) };
+  const points = () => {
+    const second = (store.timeline.seconds.at(-1)?.clock ?? 0) + store.recordedPoints.length;
+    if (second !== known.second) known = { second, points: pointsOf(store) };
+    return known.points;
+  };
+  const chart = (label: string, lines: Record<string, Figure>, format: (n: number) => string, timed = false) => {
+    const isKnown = () => Object.values(lines).some((name) => points().some((point) => point[name] >= 0));
+    return under(label, pointChart(store, lines, { label, format, timed }), isKnown);
+  };
   return [
-    titled(
-      store,
-      { p99: ({ signals }) => signals.p99, median: ({ signals }) => signals.median },
-      { label: "Latency of the slowest sink", format: elapsed, timed: true },
-    ),
-    titled(store, { "oldest sink": oldestAge }, { label: "Data age, behind the clock", ...times }),
-    titled(
-      store,
-      { [store.live.shards ? "largest process" : "process"]: ({ signals }) => signals.memory },
-      { label: "Memory", format: bytes },
-    ),
-    titled(store, { "all nodes": stateBytes }, { label: "State", format: bytes }),
+    chart("Items a second", { "all sources": "rate", "all sinks": "delivered" }, rate),
+    chart("Errors a second", { "all nodes": "errors" }, rate),
+    chart("Backlog", { "all sources": "backlog" }, shortCount),
+    chart("Latency of the slowest sink", { p99: "latency", median: "median_latency" }, elapsed, true),
+    chart("Data age, behind the clock", { "oldest sink": "age" }, duration, true),
+    chart("Lag behind the newest item", { lag: "lag" }, duration, true),
+    chart("Memory", { [store.live.shards ? "largest process" : "process"]: "memory" }, bytes),
+    chart("State", { "all nodes": "state" }, bytes),
     titled(
       store,
       { frontier: (moment) => moment.frontier, "newest item": (moment) => moment.newest },
       { label: "Event time (dates in UTC)", format: bareTime, timed: true, fromZero: false, axisWidth: 130 },
-    ),
-    titled(
-      store,
-      { lag: (moment) => Math.max(0, moment.newest - moment.frontier) },
-      { label: "Lag behind the newest item", ...times },
     ),
   ];
 }
@@ -87,26 +87,18 @@ function chartsOfNode(store: Store, name: string): Part[] {
   ];
 }
 
-/** A line for each node that matches the filter. Without a filter: all sources, all sinks and the chosen node. */
+/** A line for each node that matches the filter. Without a filter: the chosen node. */
 function throughputChart(store: Store, selection: Selection): Part {
   const nodes = store.topology.nodes.map(({ name, role }, node) => ({ name, role, ports: store.mainPorts[node] }));
-  const ends = ["source", "sink"].map((role) => ({
-    name: `all ${role}s`,
-    ports: nodes.flatMap((node) => (node.role === role ? node.ports : [])),
-  }));
   const filter = h("input", {
     type: "search",
     class: "sw-input",
     placeholder: "Names of nodes",
-    "aria-label": "Filter Charts",
+    "aria-label": "Nodes to draw",
     oninput: () => update(),
   });
   const note = h("p", { class: "sw-sentence" });
   const place = h("div");
-  const span = button("", "span", () => {
-    store.span = store.span === SECONDS_KEPT ? Infinity : SECONDS_KEPT;
-    store.goTo(store.moment);
-  });
   const write = linkWriter(store, selection);
   const lineOf = ({ name, ports }: (typeof nodes)[number]) => ({ name: { node: name }, ports });
   let chart: Required<Part> | undefined;
@@ -115,8 +107,8 @@ function throughputChart(store: Store, selection: Selection): Part {
     if (shown === JSON.stringify(lines)) return; // a link in the legend keeps the focus, and the chart its zoom
     shown = JSON.stringify(lines);
     chart?.close();
-    chart = rateChart(store, lines, 170, write);
-    place.replaceChildren(chart.element);
+    chart = lines.length ? rateChart(store, lines, 170, write) : undefined;
+    place.replaceChildren(chart?.element ?? "");
   };
   let drawn = "";
   const update = () => {
@@ -129,20 +121,18 @@ function throughputChart(store: Store, selection: Selection): Part {
         .filter(Boolean);
       const found = nodes.filter(({ name }) => words.some((word) => name.toLowerCase().includes(word)));
       const chosen = nodes.filter(({ name }) => name === selection.node);
-      const lines = found.length ? found.map(lineOf) : [...ends, ...chosen.map(lineOf)];
+      const lines = (found.length ? found : chosen).map(lineOf);
       setLongText(note, filterNote(found.length, words.length > 0));
       show(lines.slice(0, MOST_LINES));
     }
-    setText(span, store.span === SECONDS_KEPT ? "Whole record" : "Last ten minutes");
-    setVisible(span, store.recorded !== null);
     chart?.update();
   };
   return {
     element: h(
       "div",
       {},
-      h("div", { class: "sw-table-tools" }, filter, span, note),
-      h("h3", {}, "Items a second"),
+      h("h3", {}, "Items a second, by node"),
+      h("div", { class: "sw-table-tools" }, filter, note),
       place,
     ),
     update,
@@ -153,5 +143,5 @@ function throughputChart(store: Store, selection: Selection): Part {
 function filterNote(found: number, isFiltered: boolean): string {
   if (found > MOST_LINES) return `The first ${MOST_LINES} of ${found} nodes are drawn.`;
   if (isFiltered && !found) return "No node has such a name.";
-  return "Drag over a chart to zoom in.";
+  return "Type names, or choose a node. Drag over a chart to zoom in.";
 }

@@ -1,4 +1,4 @@
-// The tab Checkpoints: the duration, size and result of the last ones, up to the moment that is shown.
+// The list Checkpoints: the duration, size and result of the last ones, up to the moment that is shown.
 
 import { barCell, type Column, Table } from "../../shared/table.js";
 import { linkCell, pictured } from "../parts/cells.js";
@@ -11,9 +11,9 @@ import type { Store } from "../run/store.js";
 
 const hasFailed = ({ result }: Checkpoint) => result === "failed";
 
-function checkpointsOf({ earlierRun, checkpoints, moment, last }: Store): Checkpoint[] {
+function checkpointsOf({ visit, earlierRun, checkpoints, moment, last }: Store): Checkpoint[] {
   const until = moment !== null && last ? last.wall : Infinity;
-  return (earlierRun?.checkpoints ?? checkpoints).filter(({ at }) => at <= until);
+  return ((visit ?? earlierRun)?.checkpoints ?? checkpoints).filter(({ at }) => at <= until);
 }
 
 /** How many have failed since the last one that was committed. */

@@ -1,4 +1,4 @@
-// The tab Events, newest first. A click on an event shows all of its message.
+// The list All events, newest first. A click on an event shows all of its message.
 
 import { Table } from "../../shared/table.js";
 import { linkCell } from "../parts/cells.js";
@@ -10,7 +10,7 @@ import type { Store } from "../run/store.js";
 
 const REFUSED = "node.item_refused";
 
-export function isTrouble(store: Store, { level, event, node }: RunEvent): boolean {
+function isTrouble(store: Store, { level, event, node }: RunEvent): boolean {
   return level !== "info" && !(event === REFUSED && store.isConnected(`${node}.error`));
 }
 
@@ -37,7 +37,7 @@ export function eventsPanel(store: Store, selection: Selection): Part {
       table.update();
     },
     columns: [
-      { title: "Time", width: store.hasDates ? 150 : 72, value: ({ at }) => at, text: ({ at }) => store.timeText(at) },
+      { title: "Time", width: 150, value: ({ at }) => at, text: ({ at }) => store.timeText(at) },
       {
         title: "Level",
         width: 72,

@@ -6,7 +6,15 @@ import { runsNotice } from "./runs.js";
 
 test("the line about an earlier run stays closed until another run has ended", () => {
   const earlier = [{ at: 1, outcome: "was killed", is_bad: true }];
-  const store = { topology: { nodes: [] }, earlier, run: 1, earlierRun: null, recorded: null } as unknown as Store;
+  const store = {
+    topology: { nodes: [] },
+    earlier,
+    run: 1,
+    now: () => 9,
+    moment: null,
+    earlierRun: null,
+    recorded: null,
+  } as unknown as Store;
   const { element, update } = runsNotice(store, new Selection(store.topology));
   update();
   expect(element.hidden).toBe(false);

@@ -3,6 +3,7 @@
 import "./sparkline.css";
 import type { Cell } from "../../shared/table.js";
 import { sum } from "../run/frames.js";
+import { marksBetween } from "../run/happenings.js";
 import { lastOf, type Moment } from "../run/moments.js";
 import type { Store } from "../run/store.js";
 import { setAttribute, setText, svg } from "./dom.js";
@@ -69,7 +70,9 @@ export function sparkline(store: Store, label: string) {
     setAttribute(line, "d", d);
     setAttribute(area, "d", d && `${d}V${HEIGHT}H${x(times, points[0][0])}z`);
     const clocks = moments.map(({ clock }) => clock);
-    const upright = store.marks(moments).map(({ clock }) => `M${x(clocks, clock)} 0V${HEIGHT}`);
+    const upright = marksBetween(store, clocks[0], clocks[clocks.length - 1])
+      .filter(({ kind }) => kind === "edit")
+      .map(({ at }) => `M${x(clocks, at)} 0V${HEIGHT}`);
     setAttribute(marks, "d", d && upright.join(""));
   };
   return {

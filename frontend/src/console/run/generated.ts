@@ -24,6 +24,22 @@ export interface Shard {
   heard: number | null;
 }
 
+/** The answer to "timeline". */
+export interface Timeline {
+  /** For each field of `Point` in recording/points.py, its values. */
+  points: Record<string, number[]>;
+  edits: RunEvent[];
+  runs: RunOnTimeline[];
+}
+
+/** The answer to "moment". Its frames are those up to that moment. */
+export interface Visit {
+  summary: Summary;
+  events: RunEvent[];
+  refusals: NodeRefusal[];
+  checkpoints: CheckpointRecord[];
+}
+
 /** What stays the same during a run: its names, in the order of the numbers in a frame. */
 export interface Shape {
   graph: string;
@@ -41,7 +57,7 @@ export interface News {
   checkpoints?: CheckpointRecord[];
   /** Of a beat: they replace those of the summary. */
   incidents?: Incident[];
-  /** Those of the last day, newest first. */
+  /** Those of the last week, newest first. */
   ended_incidents?: Incident[];
   advice?: AdviceRow[];
   config?: Config | null;
@@ -61,6 +77,66 @@ export interface Present extends News {
   left_out?: number;
   /** Set if this is a record, in which nothing changes. */
   recorded?: ShownEnd | null;
+}
+
+/** An event, which has happened `times` times. */
+export interface RunEvent {
+  at: number;
+  event: string;
+  level: string;
+  message: string;
+  error: string | null;
+  node: string | null;
+  /** Who has caused it, and why. */
+  asked: string | null;
+  times: number;
+  /** Events of one kind are repetitions of each other, and become one entry. */
+  kind?: string;
+  /** Of a change of the configuration or the code: what has changed. */
+  change?: string;
+}
+
+/** A run of the last week. */
+export interface RunOnTimeline {
+  number: number;
+  started_at: number | null;
+  /** When it ended, if it has. */
+  at: number | null;
+  /** Words that follow "the run". */
+  outcome: string;
+  is_bad: boolean;
+}
+
+/** The facts about a run that change slowly. */
+export interface Summary extends Facts {
+  /** The uptime at which the run was last resumed. */
+  resumed: number | null;
+  /** The nodes that await calls or have workers, each with how many items it can work on at once. */
+  slots: [string, number][];
+  /** By node: which of its code was defined again since the start, and the remedy. */
+  edited: Record<string, string>;
+  failure: FailureHelp | null;
+}
+
+/** The items that `node` refused with one kind of error. */
+export interface NodeRefusal extends RefusalStatus {
+  node: string;
+}
+
+/** One attempt to write a checkpoint. */
+export interface CheckpointRecord {
+  /** When it ended, as wall time in seconds. */
+  at: number;
+  /** From its barrier until it was committed, or failed. */
+  seconds: number;
+  /** Either "committed" or "failed". */
+  result: string;
+  id: number | null;
+  /** Of all the state that a resume from it reads. */
+  size_bytes: number | null;
+  largest_node: string | null;
+  largest_bytes: number | null;
+  shard: number | null;
 }
 
 /** A node, with the names of its ports. To keep large graphs small, what is false or empty is left out. */
@@ -84,48 +160,6 @@ export interface GraphEdge {
   source: string;
   target: string;
   capacity: number;
-}
-
-/** The facts about a run that change slowly. */
-export interface Summary extends Facts {
-  /** The uptime at which the run was last resumed. */
-  resumed: number | null;
-  /** The nodes that await calls or have workers, each with how many items it can work on at once. */
-  slots: [string, number][];
-  /** By node: which of its code was defined again since the start, and the remedy. */
-  edited: Record<string, string>;
-  failure: FailureHelp | null;
-}
-
-/** An event, which has happened `times` times. */
-export interface RunEvent {
-  at: number;
-  event: string;
-  level: string;
-  message: string;
-  error: string | null;
-  node: string | null;
-  /** Who has caused it, and why. */
-  asked: string | null;
-  times: number;
-  /** Of a change of the configuration: what has changed. */
-  change?: string;
-}
-
-/** One attempt to write a checkpoint. */
-export interface CheckpointRecord {
-  /** When it ended, as wall time in seconds. */
-  at: number;
-  /** From its barrier until it was committed, or failed. */
-  seconds: number;
-  /** Either "committed" or "failed". */
-  result: string;
-  id: number | null;
-  /** Of all the state that a resume from it reads. */
-  size_bytes: number | null;
-  largest_node: string | null;
-  largest_bytes: number | null;
-  shard: number | null;
 }
 
 /** One thing that has gone wrong. Its `node` is the root. */
@@ -280,6 +314,19 @@ export interface FailureHelp {
   ways: Way[];
 }
 
+/** The items that a node refused with one kind of error: the same class, from the same line. */
+export interface RefusalStatus {
+  /** The class, such as "ValueError"; "other errors" for all that came after a node's first ten kinds. */
+  kind: string;
+  /** The user's line that led to it, such as "flights.py:12"; empty if that is not known. */
+  place: string;
+  count: number;
+  /** The traceback of the first of these items. */
+  traceback: string | null;
+  /** At most five, newest first. */
+  examples: RefusedItem[];
+}
+
 /** One symptom at one place. */
 export interface Finding {
   node: string | null;
@@ -305,11 +352,6 @@ export interface AdviceOutcome {
   verdict?: string;
   figure?: string;
   sentence?: string;
-}
-
-/** The items that `node` refused with one kind of error. */
-export interface NodeRefusal extends RefusalStatus {
-  node: string;
 }
 
 /** A source whose event time does not advance. */
@@ -440,17 +482,12 @@ export interface Way {
   code: string;
 }
 
-/** The items that a node refused with one kind of error: the same class, from the same line. */
-export interface RefusalStatus {
-  /** The class, such as "ValueError"; "other errors" for all that came after a node's first ten kinds. */
-  kind: string;
-  /** The user's line that led to it, such as "flights.py:12"; empty if that is not known. */
-  place: string;
-  count: number;
-  /** The traceback of the first of these items. */
-  traceback: string | null;
-  /** At most five, newest first. */
-  examples: RefusedItem[];
+/** An item that a node refused, and its error, as far as the graph's `redact` allows. */
+export interface RefusedItem {
+  /** Wall time in seconds. */
+  at: number;
+  item: string;
+  error: string;
 }
 
 /** A process or server of a cluster. */
@@ -461,12 +498,4 @@ export interface ClusterPart {
   /** Of a process: whether it reaches each server, if that is known. A server has no links. */
   links: Record<string, boolean | null> | null;
   problem: string | null;
-}
-
-/** An item that a node refused, and its error, as far as the graph's `redact` allows. */
-export interface RefusedItem {
-  /** Wall time in seconds. */
-  at: number;
-  item: string;
-  error: string;
 }

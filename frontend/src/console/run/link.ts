@@ -2,6 +2,7 @@
 
 import type { Answer, Content, Fields, Present, Topology } from "./messages.js";
 import { Store } from "./store.js";
+import { Travel } from "./travel.js";
 
 const RENEW = 20_000;
 
@@ -25,6 +26,7 @@ export class Link {
   /** It is replaced if the process is restarted with another graph. The views are then made again. */
   store: Store;
   readonly onNewGraph = new Set<() => void>();
+  readonly travel = new Travel(this);
   private readonly waiting = new Map<string, OnAnswer>();
   private readonly views = new Set<View>();
   private readonly readers = new Set<(content: Content) => void>();

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { Frame } from "./frames.js";
 import type { RunEvent } from "./messages.js";
-import { growth, lastOf, type Moment, marksIn, Timeline, withEvents } from "./moments.js";
+import { growth, lastOf, type Moment, Timeline, withEvents } from "./moments.js";
 
 const items = (moment: Moment) => moment.items[0];
 
@@ -44,14 +44,8 @@ test("there is no rate without two moments", () => {
 });
 
 test("repeated events of a node are counted once each, and earlier lists stay as they were", () => {
-  const event = (at: number) => ({ at, event: "node.restarted", node: "parse", times: 1 }) as RunEvent;
+  const event = (at: number) => ({ at, event: "node.restarted", node: "parse", kind: "a", times: 1 }) as RunEvent;
   const earlier = withEvents([], [event(1)]);
   expect(withEvents(earlier, [event(2), event(1)])).toEqual([{ ...event(2), times: 2 }]);
   expect(earlier).toEqual([event(1)]);
-});
-
-test("changes of the configuration are marked within the time that is drawn, oldest first", () => {
-  const events = [{ at: 30, change: "later" }, { at: 8, change: "b" }, { at: 6 }, { at: 4, change: "a" }] as RunEvent[];
-  const marks = marksIn(timelineOf(10, () => 0).seconds, events);
-  expect(marks.map(({ clock, text }) => `${clock} ${text}`)).toEqual(["4 a", "8 b"]);
 });

@@ -107,38 +107,16 @@ export function growth(moments: Moment[], read: (moment: Moment) => number, smoo
   return seconds > 0 ? grown / seconds : 0;
 }
 
-/** Something that happened at a time of the `clock`. */
-export interface Mark {
-  clock: number;
-  text: string;
-  isRestart: boolean;
-}
-
-/** The restarts and the changes of the configuration between the first of these moments and the last, oldest first. */
-export function marksIn(moments: Moment[], events: RunEvent[]): Mark[] {
-  if (!moments.length) return [];
-  const from = moments[0].clock;
-  const to = moments[moments.length - 1].clock;
-  const restarts = moments
-    .filter(({ run }, i) => i > 0 && run !== moments[i - 1].run)
-    .map(({ clock }) => ({ clock, text: "restart", isRestart: true }));
-  const changes = events
-    .filter(({ at }) => at >= from && at <= to)
-    .flatMap(({ at, change }) => (change === undefined ? [] : [{ clock: at, text: change, isRestart: false }]));
-  return [...restarts, ...changes].sort((a, b) => a.clock - b.clock);
-}
-
 const EVENTS_KEPT = 200;
-const NEWEST_ALONE = "checkpoint.committed"; // as in a Status
 
-/** Put new events before known ones. Repeated events of a node become one entry, in the place of the newest. */
+/** Put new events before known ones. Repetitions become one entry, in the place of the newest. */
 export function withEvents(known: RunEvent[], events: RunEvent[] = []): RunEvent[] {
   if (!events.length) return known;
   const keyOf = ({ at, event, message }: RunEvent) => `${at} ${event} ${message}`;
   const keys = new Set(known.map(keyOf));
   const entries = new Map<unknown, RunEvent>();
   for (const event of [...events.filter((each) => !keys.has(keyOf(each))), ...known]) {
-    const same = event.node || event.event === NEWEST_ALONE ? `${event.event} ${event.node}` : event;
+    const same = event.kind ?? event;
     const newer = entries.get(same);
     if (!newer) entries.set(same, event);
     else if (event.node) entries.set(same, { ...newer, times: newer.times + event.times });

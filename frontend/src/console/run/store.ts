@@ -16,23 +16,16 @@ import type {
   News,
   Present,
   RunEvent,
+  RunOnTimeline,
+  Timeline as SentTimeline,
   Shard,
   ShownEnd,
   Summary,
   Topology,
+  Visit,
 } from "./messages.js";
-import {
-  acrossRuns,
-  growth,
-  lastOf,
-  type Mark,
-  type Moment,
-  marksIn,
-  SECONDS_KEPT,
-  SMOOTH,
-  Timeline,
-  withEvents,
-} from "./moments.js";
+import { acrossRuns, growth, lastOf, type Moment, SECONDS_KEPT, SMOOTH, Timeline, withEvents } from "./moments.js";
+import { type Point, pointsIn } from "./points.js";
 import { type Speed, speedOf } from "./speed.js";
 
 const SHARE_WINDOW = 2.3; // seconds
@@ -40,6 +33,8 @@ const RATE_WINDOW = 1.1;
 const PACE_WINDOW = 120;
 export const SILENT = 3; // seconds without a message after which the kernel counts as silent
 const CHECKPOINTS_KEPT = 200;
+export const SPANS = { "10 min": SECONDS_KEPT, "1 h": 3600, "24 h": 86_400, "7 d": 604_800 };
+const LEAST_WINDOW = 10; // seconds
 const OVER = new Set(["stopped", "failed"]);
 
 export interface NodeState {
@@ -71,7 +66,7 @@ export class Store {
   live: Summary = { state: "created", ready: false, reasons: [] };
   config: Config | null = null;
   advice: AdviceRow[] = [];
-  /** Of the last day, newest first. */
+  /** Of the last week, newest first. */
   endedIncidents: Incident[] = [];
   canMute = false;
   /** Of the latest run, newest first. */
@@ -86,8 +81,13 @@ export class Store {
   /** How the run ended, if this is a record. */
   recorded: ShownEnd | null = null;
   edition = 0;
-  /** How many seconds the charts show. */
-  span = SECONDS_KEPT;
+  /** What the record has of the last week. */
+  recordedPoints: Point[] = [];
+  edits: RunEvent[] = [];
+  runs: RunOnTimeline[] = [];
+  liveEvents: RunEvent[] = [];
+  /** Set while a moment is shown that the kernel has read from the record. */
+  visit: (Visit & { moments: Moment[] }) | null = null;
   /** The `at` of the moment that is shown; null for the present. */
   moment: number | null = null;
   timeline = new Timeline();
@@ -101,7 +101,7 @@ export class Store {
   private readonly decoder: Decoder;
   private readonly smooth: boolean;
   private readonly wired: Set<string>;
-  private liveEvents: RunEvent[] = [];
+  private chosenSpan: number | null = null;
   private before: { run: number; events: RunEvent[] } | null = null;
   private rated: Moment[] = [];
   private paced: Moment[] = [];
@@ -148,12 +148,13 @@ export class Store {
 
   /** The run that is shown, unless it is the latest. */
   get earlierRun(): EarlierRun | null {
-    return this.earlier[this.run] ?? null;
+    const run = this.earlier[this.run] ?? null;
+    return this.visit && run?.started_at !== this.visit.summary.started ? null : run;
   }
 
   /** The errors by kind as they were at the moment that is shown; null if the run must be asked for them. */
   get keptRefusals(): Refusal[] | null {
-    return this.earlierRun?.refusals ?? null;
+    return (this.visit ?? this.earlierRun)?.refusals ?? null;
   }
 
   /** How the run ended, if the last moment of an earlier or recorded run is shown. */
@@ -165,11 +166,44 @@ export class Store {
 
   /** Whether moments may be of another day. */
   get hasDates(): boolean {
-    return this.recorded !== null || this.earlier.length > 0;
+    const isLong = new Date(1000 * this.knownSince).toDateString() !== new Date(1000 * this.now()).toDateString();
+    return this.recorded !== null || isLong;
   }
 
   timeText(wall: number): string {
     return this.hasDates ? dated(wall) : clock(wall);
+  }
+
+  /** The wall time of the present, by the kernel's clock. It stands still when the run has ended. */
+  now(): number {
+    return (this.timeline.recent.at(-1)?.clock ?? 0) + this.sinceFrame();
+  }
+
+  /** The oldest wall time of which the page knows figures. */
+  private get knownSince(): number {
+    const [point] = this.recordedPoints;
+    return Math.min(point ? point.at - point.seconds : Infinity, this.timeline.seconds[0]?.clock ?? this.now());
+  }
+
+  /** How many seconds the timeline and the charts show. By default all that is known, of a live run up to a day. */
+  get span(): number {
+    const now = this.now();
+    const known = Math.min(now - this.knownSince - SMOOTH, this.recorded ? Infinity : SPANS["24 h"]);
+    const least = Math.max(this.chosenSpan ?? known, this.moment !== null && this.last ? now - this.last.clock : 0);
+    return Object.values(SPANS).find((each) => each >= least) ?? SPANS["7 d"];
+  }
+
+  /** A span that is too short for the moment that is shown leads back to the present. */
+  setSpan(seconds: number): void {
+    this.chosenSpan = seconds;
+    if (this.span > seconds) this.goTo(null);
+    else this.show();
+  }
+
+  /** The wall times at which the timeline begins and ends. */
+  window(): [from: number, to: number] {
+    const to = this.now();
+    return [Math.min(Math.max(to - this.span, this.knownSince), to - LEAST_WINDOW), to];
   }
 
   /** Whether the run had ended at the moment that is shown. */
@@ -244,7 +278,14 @@ export class Store {
   /** `unreadable` says why the kernel, which answers, cannot read the run. */
   changed(unreadable: string | null = null): void {
     this.noteMessage(unreadable);
-    this.goTo(this.moment);
+    this.show();
+  }
+
+  takeTimeline(timeline: SentTimeline): void {
+    this.recordedPoints = pointsIn(timeline);
+    this.edits = timeline.edits;
+    this.runs = timeline.runs;
+    this.show();
   }
 
   stepped(report: Fields): void {
@@ -260,11 +301,32 @@ export class Store {
   /** Show the run as it was at the moment with this `at`, or with null as it is. */
   goTo(moment: number | null): void {
     this.moment = moment;
-    this.seconds = moment === null ? this.timeline.seconds : this.timeline.until(moment);
+    this.visit = null;
+    this.show();
+  }
+
+  /** Show the last of these frames. */
+  goToVisit(visit: Visit, frames: DataView): void {
+    const timeline = new Timeline(Infinity);
+    for (const frame of new Decoder(this.topology).all(frames)) timeline.add(frame, visit.summary, visit.events);
+    timeline.keepLast();
+    const run = this.earlier.filter(({ started_at }) => (started_at ?? 0) < (visit.summary.started ?? 0)).length;
+    this.visit = { ...visit, moments: timeline.seconds.map((moment) => ({ ...moment, run })) };
+    this.moment = timeline.seconds[timeline.seconds.length - 1].at;
+    this.show();
+  }
+
+  /** Work out the figures of the moment that is shown, and tell the views. */
+  show(): void {
+    const { moment } = this;
+    this.seconds = this.visit?.moments ?? (moment === null ? this.timeline.seconds : this.timeline.until(moment));
     const moments = moment === null ? this.timeline.recent : this.seconds;
     this.recent = lastOf(moments, this.smooth ? SMOOTH : SHARE_WINDOW);
     this.rated = this.smooth ? this.recent : lastOf(this.recent, RATE_WINDOW);
-    this.flowing = lastOf(this.seconds, SECONDS_KEPT).filter(({ uptime }) => uptime >= (this.summary.resumed ?? 0));
+    // Old moments are minutes apart, and a slow stream needs several for its rate.
+    this.flowing = lastOf(this.seconds, this.visit ? Infinity : SECONDS_KEPT).filter(
+      ({ uptime }) => uptime >= (this.summary.resumed ?? 0),
+    );
     if (this.last && this.last.uptime !== this.flowing.at(-1)?.uptime) this.flowing.push(this.last);
     this.paced = lastOf(this.flowing, PACE_WINDOW);
     this.speeds.clear();
@@ -300,11 +362,11 @@ export class Store {
     this.earlier = earlier;
     this.leftOut = left_out;
     this.recorded = recorded;
-    this.span = recorded ? Infinity : SECONDS_KEPT;
     this.moment = null;
+    this.visit = null;
     this.before = null;
     this.checkpoints = [];
-    this.timeline = new Timeline(this.span);
+    this.timeline = new Timeline(recorded ? Infinity : SECONDS_KEPT);
   }
 
   // --- Numbers for the parts ---
@@ -357,11 +419,6 @@ export class Store {
   /** The moments that charts show. */
   charted(): Moment[] {
     return acrossRuns(this.seconds, this.span);
-  }
-
-  /** What charts mark among these moments, oldest first: changes of the configuration, and restarts. */
-  marks(moments: Moment[]): Mark[] {
-    return marksIn(moments, this.events);
   }
 
   capacity(edge: number): number {

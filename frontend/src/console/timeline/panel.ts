@@ -1,62 +1,133 @@
-// The slider that shows the run as it was. Each step is a moment that is kept, and its right end is the present.
+// The timeline: throughput from ten minutes to a week, with its marks. A click shows the whole console as it was then.
 
 import "./timeline.css";
-import { button, h, type Part, setAttribute, setText } from "../parts/dom.js";
-import { dated } from "../parts/format.js";
-import type { Selection } from "../parts/selection.js";
+import { button, h, type Part, setAttribute, setLongText, setText, setVisible } from "../parts/dom.js";
+import { about, inSpan } from "../parts/format.js";
+import { switchOf } from "../parts/switch.js";
+import { type Happening, marksBetween } from "../run/happenings.js";
 import type { Link } from "../run/link.js";
-import type { Store } from "../run/store.js";
+import { SPANS, type Store } from "../run/store.js";
+import { plot } from "./plot.js";
 
-export function timelinePanel({ store }: Link, _: Selection): Part {
-  const input = h("input", { type: "range", step: 1, min: 1, "aria-label": "Moment shown" });
-  input.addEventListener("input", () =>
-    store.goTo(input.value === input.max ? null : store.timeline.seconds[input.valueAsNumber - 1].at),
+const NAMES = Object.keys(SPANS) as (keyof typeof SPANS)[];
+const REACH = 5; // pixels
+const STEPS = 100;
+/** A shown moment whose rates cover more seconds than this says so. */
+const COARSE = 10;
+
+export function timelinePanel(link: Link): Part {
+  const { store, travel } = link;
+  const drawing = plot(store);
+  const track = h(
+    "div",
+    { class: "sw-timeline-track", role: "slider", tabindex: 0, "aria-label": "Moment shown", onkeydown },
+    drawing.element,
   );
-  const time = h("span", { class: "sw-time" });
-  const marks = h("span", { class: "sw-marks", "aria-hidden": "true" });
-  const now = button("Live", "live", () => {
-    store.goTo(null);
-    input.focus(); // the button is about to be disabled
+  const choose = (name: keyof typeof SPANS) => store.setSpan(SPANS[name]);
+  const spans = switchOf("Span", NAMES, () => NAMES.find((name) => SPANS[name] === store.span) ?? NAMES[0], choose);
+  const legend = h("span", { class: "sw-soft sw-short" });
+  const back = button("", "live", () => {
+    travel.toPresent();
+    track.focus({ preventScroll: true }); // the button is about to go
   });
-  const update = () => {
-    const { moment, timeline, ended } = store;
-    const newest = timeline.seconds.length + 1;
-    const shown = moment === null ? newest : store.seconds.length;
-    setAttribute(input, "max", newest);
-    setAttribute(input, "disabled", timeline.seconds.length < 3 && !store.earlier.length);
-    setAttribute(input, "title", store.recorded ? "go back over the record" : "go back over the last ten minutes");
-    if (input.valueAsNumber !== shown) input.value = String(shown);
-    const said = momentText(store);
-    setText(time, said);
-    setAttribute(time, "data-dated", store.hasDates);
-    setAttribute(input, "aria-valuetext", said);
-    setText(now, ended ? "End" : "Live");
-    setAttribute(now, "disabled", moment === null);
-    mark(store, marks);
+  const told = h("p", { class: "sw-then", role: "status", hidden: true });
+  const side = h("div", { class: "sw-timeline-side" }, spans.element, legend, back);
+  const element = h("div", { class: "sw-timeline" }, track, side, told);
+  let hovered = "";
+
+  /** What lies under the pointer: a time, and a mark if one is within reach. */
+  const under = ({ clientX }: PointerEvent) => {
+    const { left, width } = track.getBoundingClientRect();
+    const [from, to] = store.window();
+    const reach = (REACH * (to - from)) / width;
+    const at = from + ((to - from) * (clientX - left)) / width;
+    const away = (mark: Happening) => Math.max(0, mark.at - at, at - mark.until) - (mark.incident ? reach / 2 : 0);
+    const [mark] = marksBetween(store, at - reach, at + reach).sort((a, b) => away(a) - away(b));
+    return { at, reach, mark: mark as Happening | undefined, isPresent: at >= to - reach / 2 };
   };
-  const track = h("span", { class: "sw-track" }, input, marks);
-  return { element: h("div", { class: "sw-when" }, h("span", { class: "sw-soft" }, "Time"), track, time, now), update };
-}
-
-function momentText(store: Store): string {
-  if (store.moment !== null && store.last) return store.timeText(store.last.clock);
-  return store.ended ? "the end" : "now";
-}
-
-const marked = new WeakMap<Element, string>();
-
-/** Put a mark at the end of each earlier run. A click on it goes there. */
-function mark(store: Store, marks: Element): void {
-  const { earlier, timeline } = store;
-  const wanted = `${store.edition} ${earlier.length && timeline.seconds.length}`;
-  if (marked.get(marks) === wanted) return;
-  marked.set(marks, wanted);
-  const all = timeline.ends.map((index, run) => {
-    const { word, tone, at } = earlier[run];
-    const title = `${word}, ${dated(at)}; then it was restarted`;
-    const element = h("span", { "data-tone": tone, title, onclick: () => store.goToEnd(run) });
-    element.style.left = `${(100 * index) / timeline.seconds.length}%`;
-    return element;
+  track.addEventListener("pointerdown", (event) => {
+    if (event.button !== 0) return;
+    track.setPointerCapture(event.pointerId);
+    const { at, reach, mark, isPresent } = under(event);
+    if (mark && at - mark.at < 3 * reach) travel.toHappening(mark);
+    else if (isPresent) travel.toPresent();
+    else travel.to(drawing.peakNear(at, reach) ?? at);
   });
-  marks.replaceChildren(...all);
+  track.addEventListener("pointermove", (event) => {
+    const { at, mark, isPresent } = under(event);
+    const rate = drawing.rateAt(at);
+    hovered = `${store.timeText(at).slice(-14)}${rate >= 0 ? ` · ${inSpan(rate).join("/")}` : ""}`;
+    setAttribute(track, "title", mark && `${store.timeText(mark.at)} ${mark.sentence}`);
+    setText(legend, hovered);
+    if (!track.hasPointerCapture(event.pointerId) || !event.movementX) return;
+    if (isPresent) travel.toPresent();
+    else travel.to(Math.max(at, store.window()[0]));
+  });
+  track.addEventListener("pointerleave", () => {
+    hovered = "";
+    update();
+  });
+
+  function onkeydown(event: KeyboardEvent) {
+    const [from, to] = store.window();
+    const shown = travel.wanted ?? (store.moment === null ? to : (store.last?.clock ?? to));
+    const at = event.key.startsWith("Page") ? (reached ?? shown) : shown;
+    const marks = marksBetween(store, from, to);
+    // Old moments are far apart, so a small step would lead to the same one again.
+    const step = Math.max((to - from) / STEPS, 1, store.moment === null ? 0 : coarseness(store));
+    const moves: Record<string, number | Happening | undefined> = {
+      ArrowLeft: at - step,
+      ArrowRight: at + step,
+      Home: from,
+      End: to,
+      PageUp: marks.findLast((mark) => mark.at < at) ?? from,
+      PageDown: marks.find((mark) => mark.at > at) ?? to,
+    };
+    const move = moves[event.key];
+    if (move === undefined) return;
+    event.preventDefault();
+    reached = typeof move === "number" ? null : move.at;
+    if (typeof move !== "number") travel.toHappening(move);
+    else if (move >= to) travel.toPresent();
+    else travel.to(Math.max(from, move));
+  }
+  /** The mark to which a key has led. Its moment is a little later than the mark itself. */
+  let reached: number | null = null;
+
+  const update = () => {
+    travel.renew();
+    const isPast = store.moment !== null;
+    if (!isPast && travel.wanted === null) reached = null;
+    const [from, to] = store.window();
+    const shown = isPast && store.last ? store.last.clock : null;
+    drawing.update(travel.wanted ?? shown);
+    spans.update();
+    setText(legend, hovered || (drawing.hasYesterday() ? "throughput · ┄ yesterday" : "throughput"));
+    setVisible(legend, !isPast || hovered !== "");
+    setText(back, store.ended ? "Back to the end" : "Back to now");
+    setVisible(back, isPast && hovered === "");
+    const present = store.ended ? "the end" : "now";
+    setAttribute(track, "aria-valuenow", shown === null ? STEPS : Math.round((STEPS * (shown - from)) / (to - from)));
+    setAttribute(track, "aria-valuetext", shown === null ? present : store.timeText(shown));
+    const said = shown === null ? "" : pastText(store, shown, travel.problem);
+    setLongText(told, travel.wanted !== null && !isPast ? "Reading the record…" : said);
+    setVisible(told, isPast || travel.wanted !== null);
+    const root = element.closest(".sw-console");
+    if (root) setAttribute(root, "data-past", isPast);
+  };
+  return { element, update };
+}
+
+function coarseness({ recent }: Store): number {
+  return recent.length > 1 ? recent[recent.length - 1].uptime - recent[recent.length - 2].uptime : 0;
+}
+
+function pastText(store: Store, shown: number, problem: string): string {
+  const seconds = coarseness(store);
+  const parts = [
+    `This is the past: the whole console shows ${store.timeText(shown)}.`,
+    seconds > COARSE && `Rates are means over the ${about(seconds)} before.`,
+    problem && `No nearer moment can be read: ${problem}.`,
+  ];
+  return parts.filter(Boolean).join(" ");
 }

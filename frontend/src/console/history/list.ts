@@ -1,0 +1,76 @@
+// Incidents, edits and runs in one list, newest first. A click on a row moves the whole console to that moment.
+
+import { h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
+import { counted } from "../parts/format.js";
+import { joined, linkWriter, naming, type Words } from "../parts/names.js";
+import type { Selection } from "../parts/selection.js";
+import { type Happening, happeningsOf } from "../run/happenings.js";
+import type { Link } from "../run/link.js";
+import type { Store } from "../run/store.js";
+
+const SIGNS = { incident: "!", edit: "▼", start: "▶", end: "■" };
+
+export function happeningList({ store, travel }: Link, selection: Selection): Part {
+  const write = linkWriter(store, selection);
+  const element = h("ol", { class: "sw-happenings", "aria-label": "Incidents and edits" });
+  let chosen = "";
+  const makeRow = () => {
+    let shown: Happening;
+    const time = h("button", { type: "button", "data-do": "visit", title: "Show the console as it was then" });
+    const [label, sentence, facts] = [h("span"), h("span"), h("span", { class: "sw-soft" })];
+    const onclick = ({ target }: MouseEvent) => {
+      if ((target as Element).closest(".sw-node-link") || !getSelection()?.isCollapsed) return;
+      chosen = shown.key;
+      travel.toHappening(shown);
+    };
+    const row = h("li", { onclick }, time, label, h("p", {}, sentence, facts));
+    const show = (happening: Happening) => {
+      shown = happening;
+      const { kind, tone, key } = happening;
+      setAttribute(row, "data-kind", kind);
+      setAttribute(row, "data-tone", tone);
+      setAttribute(row, "aria-current", key === chosen && "true");
+      setText(time, store.timeText(happening.at));
+      setAttribute(label, "data-sign", tone === "change" ? "●" : SIGNS[kind]);
+      setText(label, happening.label);
+      write(sentence, naming(happening.sentence, [happening.node]));
+      write(facts, factsOf(store, happening));
+      setVisible(facts, kind === "incident");
+    };
+    return { row, show };
+  };
+  let rows = new Map<string, ReturnType<typeof makeRow>>();
+  let drawn: unknown[] = [];
+  const update = () => {
+    const all = happeningsOf(store);
+    if (store.moment === null && travel.wanted === null) chosen = "";
+    if (drawn[0] === all && drawn[1] === chosen) return;
+    drawn = [all, chosen];
+    const before = rows;
+    rows = new Map(all.map(({ key }) => [key, before.get(key) ?? makeRow()]));
+    for (const [key, { row }] of before) if (!rows.has(key)) row.remove();
+    for (const [i, { row, show }] of [...rows.values()].entries()) {
+      show(all[i]);
+      if (element.children[i] !== row) element.insertBefore(row, element.children[i] ?? null);
+    }
+  };
+  return { element, update };
+}
+
+function factsOf(store: Store, { incident }: Happening): Words {
+  if (!incident) return "";
+  const { node, severity, after, muted, effects, runbook } = incident;
+  const kind = severity === "change" ? "A change" : "Trouble";
+  const reached = [...new Set(effects.flatMap((each) => (each.node && each.node !== node ? each.node : [])))];
+  const facts: (Words | false | null)[] = [
+    node === null ? kind : [`${kind} that began at `, { node }],
+    reached.length > 0 && `it reached ${reached.length > 3 ? counted(reached.length, "node") : reached.join(", ")}`,
+    after ? `edit at ${store.timeText(after.at)}${after.by ? ` by ${after.by}` : ""}` : "no edit shortly before",
+    muted && `${muted.until ? "muted" : "called normal"} by ${muted.by}${muted.reason && ` (${muted.reason})`}`,
+    runbook ? `runbook: ${runbook}` : null,
+  ];
+  return joined(
+    facts.filter((each) => each !== null && each !== false),
+    " · ",
+  );
+}
