@@ -48,7 +48,7 @@ def test_a_graph_of_a_notebook_runs_on_workers_and_survives_one(lab: Lab) -> Non
     shards = open_tab(console, "Shards").locator("tbody tr")
     assert shards.count() == 4
     book.run(1)
-    open_tab(console, "Events").get_by_text("continues on").first.wait_for(timeout=60_000)
+    open_tab(console, "All events").get_by_text("continues on").first.wait_for(timeout=60_000)
     open_tab(console, "Shards")
     live(book)
     book.screenshot("cluster", of=console)

@@ -50,7 +50,7 @@ def _watched(lab: Lab, name: str, graph: dict[str, object], most: float, *, heap
     alone = busy_ms(book, session)
     book.run(1)
     console, group, results = live(book, 1), f"{GROUP}, {name}", []
-    for tab in ("Nodes", "Charts"):
+    for tab in ("Graph", "Nodes", "History"):
         told(f"browser: {name}, {tab}")
         open_tab(console, tab)
         spent = (busy_ms(book, session) - alone) / FRAMES

@@ -94,7 +94,7 @@ def test_all_is_drawn_whatever_the_event_times_are(page: BarePage, newest: float
     assert f"{day} {time}".strip() == shown
     assert page.text(".sw-tile .sw-note") == "150 items in", "the other tiles are drawn too"
     page.tab("Progress")
-    assert page.text("section[aria-label='Progress'] .sw-sentence").startswith(f"Complete up to {shown}")
+    assert page.text(".sw-nodes .sw-sentence").startswith(f"Complete up to {shown}")
     assert page.problems == []
 
 
@@ -132,9 +132,7 @@ def test_after_a_pause_the_time_left_is_right_though_the_clock_was_set_back(page
     resumed = EventStatus(at=START - 7200 + 60, event="run.resumed", level="info", message="flowing again")
     for second in range(10):
         page.show(run(60.0 + second, 10 + 10 * second, events=(resumed,)))
-    assert "90 s left" in page.text(".sw-tile", has_text="Input") or "2 min left" in page.text(
-        ".sw-tile", has_text="Input"
-    )
+    assert page.text("[data-tile=Input]").endswith(("90 s left", "2 min left"))
 
 
 def test_the_input_states_its_size_and_leaves_the_count_of_read_items_to_the_throughput(page: BarePage) -> None:
@@ -142,7 +140,7 @@ def test_the_input_states_its_size_and_leaves_the_count_of_read_items_to_the_thr
     source = status.nodes[0].model_copy(update={"total": 1000})
     page.open(status.model_copy(update={"nodes": (source, status.nodes[1])}))
     assert "250 items in" in page.text("[data-tile=Throughput]")
-    assert page.text("[data-tile=Input] .sw-note") == "1,000 in all"
+    assert page.text("[data-tile=Input]").startswith("25 % of 1,000")
 
 
 def test_a_process_that_is_started_again_is_shown_from_its_start(page: BarePage) -> None:
@@ -236,7 +234,7 @@ def test_why_a_checkpoint_failed_is_shown(page: BarePage) -> None:
         resumed_from=None,
     )
     page.open(seen(checkpoint=kept))
-    assert page.text(".sw-incident p") == "The last checkpoint was not written: no space left on device."
+    assert page.text(".sw-incident p").startswith("The last checkpoint was not written: no space left on device.")
 
 
 def test_a_run_that_cannot_be_read_is_not_shown_as_live(page: BarePage) -> None:

@@ -25,8 +25,9 @@ SHORTCUTS = [
 PRESSING = ["Enter", "Shift+Enter", "Control+Enter", "Alt+Enter", "Space"]
 """The same, but a button is pressed by them."""
 PLACES = [
-    *(".sw-node", ".sw-tile", "section[aria-label='Nodes'] td", ".sw-tabs thead button", ".sw-tabs [type=search]"),
-    *(".sw-when input", "[data-tab='Charts']", ".sw-charts .sw-plot"),
+    *(".sw-node", ".sw-tile", ".sw-switch button", "[data-tab='Nodes']", ".sw-nodes td", ".sw-nodes thead button"),
+    *(".sw-opener", ".sw-nodes [type=search]"),
+    *(".sw-when input", "[data-tab='History']", ".sw-charts .sw-plot"),
 ]
 """Where a user clicks before the keys are pressed."""
 
@@ -52,6 +53,12 @@ def press(book: Notebook, keys: list[str]) -> None:
     assert book.page.evaluate(_NOTEBOOK) == before
 
 
+def tab_of(place: str) -> str:
+    """The keys that were pressed before may have opened another tab."""
+    tab = "Nodes" if place.startswith((".sw-nodes", ".sw-opener")) else "History" if "charts" in place else "Graph"
+    return f"[data-tab='{tab}']"
+
+
 @few_or_many("places", 3, len(PLACES))
 def test_no_key_pressed_in_the_console_reaches_the_notebook(lab: Lab, places: int) -> None:
     book = lab.open(["a = 1", STEADY, "b = 2"], height=1700)
@@ -59,6 +66,7 @@ def test_no_key_pressed_in_the_console_reaches_the_notebook(lab: Lab, places: in
     book.run(1)
     console = live(book, 1)
     for place in PLACES[:places]:
+        console.locator(tab_of(place)).click()
         console.locator(place).first.click()
         press(book, [*SHORTCUTS, *PRESSING])
     for tag in ["select", "textarea"]:  # whichever part makes them

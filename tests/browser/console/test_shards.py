@@ -9,6 +9,7 @@ import pytest
 from streamweave_lab import Status
 from streamweave_lab.status.document import HeavyKey, HotShard
 from tests.browser.bare import BarePage
+from tests.browser.cells import open_drawer_tab
 from tests.status.example import CONFIG, EDGES, NODES, on_cluster, with_parts
 
 pytestmark = pytest.mark.browser
@@ -81,7 +82,7 @@ def test_a_chosen_node_shows_its_numbers_on_each_shard(page: BarePage) -> None:
     page.open(seen(**on_cluster("running", "running")))
     assert not page.find(".sw-chosen").is_visible()
     page.find(".sw-node").nth(1).click()
-    page.find("[data-tab='By shard']").click()
+    open_drawer_tab(page.find(".sw-stage"), "Speed")
     assert page.page.evaluate("() => chosen") == ["parse"]
     page.show(seen(201.0, **on_cluster("running", "running")))
     page.find(".sw-chosen tbody tr").first.wait_for()
@@ -96,8 +97,8 @@ def test_a_chosen_node_shows_its_numbers_on_each_shard(page: BarePage) -> None:
 def test_an_ended_run_still_shows_its_nodes_by_shard(page: BarePage) -> None:
     page.open(seen(state="stopped", ready=False, ended_at=START + 200, **on_cluster("stopped", "stopped")))
     assert cells(page, 0)[-2:] == ["–", "–"]
-    page.find(".sw-node").nth(0).click()
-    page.find("[data-tab='By shard']").click()
+    page.tab("Graph").locator(".sw-node").nth(0).click()
+    open_drawer_tab(page.find(".sw-stage"), "Speed")
     page.find(".sw-chosen tbody tr").nth(1).wait_for()
 
 

@@ -44,6 +44,7 @@ def test_the_median_and_the_tail_of_planted_calls_are_shown_within_a_quarter_and
     run = ended(sw.Graph("g", sw.Replay("rows", range(100), every=0.4) >> sw.Call("api", call) >> sw.Count("out")))
     page.open(run.status())
     assert seconds_in(page.text("[data-tile^=Latency]")) == pytest.approx([2.0, 0.147], rel=0.25)
+    page.tab("Latency")
     assert seconds_in(page.text("tr", has_text="api")) == pytest.approx([0.147, 2.0], rel=0.25)
     page.find("[data-do=why-latency]").click()
     page.find(".sw-latency").wait_for()

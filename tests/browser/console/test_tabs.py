@@ -19,32 +19,31 @@ TROUBLE = ":is(.sw-strip, .sw-tabs) :is([data-trouble], .sw-badge:not(:empty))"
 def test_a_long_table_is_sorted_filtered_and_walked_by_key_with_few_rows_in_the_page(page: BarePage) -> None:
     paths = [sw.Replay(f"source-{n}", range(n)) >> sw.Count(f"sink-{n}") for n in range(50)]
     page.open(sw.Graph("wide", *paths).run_to_end().status())
-    ports = page.tab("Ports")
+    ports = page.tab("Nodes")
     rows = ports.locator("tbody tr")
     assert rows.count() == 16
-    ports.get_by_role("button", name="Items", exact=True).click()
+    ports.get_by_role("button", name="Items in all", exact=True).click()
     expect(rows.first).to_contain_text("source-49")
     rows.first.press("End")
     page.page.keyboard.press("Enter")
-    expect(ports.locator("tr[aria-current] th")).to_have_text("sink-0")
+    expect(ports.locator("tr[aria-current] th")).to_have_text("sink-0 Count")
     expect(rows.last).to_be_in_viewport()
-    page.tab("Events")
-    page.tab("Ports").evaluate("panel => panel.scrollIntoView()")
+    page.tab("History")
+    page.tab("Nodes").evaluate("panel => panel.scrollIntoView()")
     expect(rows.nth(8)).to_be_in_viewport()
-    ports.get_by_label("Filter Ports").fill("SINK 17")
-    assert rows.locator("th").all_inner_texts() == ["sink-17"]
+    ports.get_by_label("Filter Nodes").fill("SINK 17")
+    assert rows.locator("th").all_inner_texts() == ["sink-17 Count"]
 
 
 def test_arrow_keys_open_the_tabs_and_only_the_open_one_is_updated(page: BarePage) -> None:
     page.open(seen(5.0, 100))
-    ports = page.tab("Ports")
-    for _ in range(4):
-        page.page.keyboard.press("ArrowRight")
+    ports = page.tab("Nodes")
+    page.page.keyboard.press("ArrowRight")
     expect(page.find(".sw-charts")).to_be_visible()
     page.show(seen(6.0, 777))
     assert "777" not in (ports.text_content() or "")
     page.page.keyboard.press("Home")
-    expect(page.find("section[aria-label=Nodes]")).to_be_visible()
+    expect(page.find("section[aria-label=Graph]")).to_be_visible()
     page.page.keyboard.press("ArrowRight")
     expect(ports).to_contain_text("777")
 
@@ -94,12 +93,12 @@ def test_a_zoomed_chart_stays_until_it_is_told_to_follow(page: BarePage) -> None
 
 def test_refused_items_are_trouble_only_if_no_edge_takes_them(page: BarePage) -> None:
     page.open(finished().status())
-    page.tab("Events")
-    assert "10\nerrors" in page.text(".sw-tile", has_text="Refused")
+    assert "10 in all" in page.tab("Nodes").inner_text()
+    assert "10\nin all" in page.text("[data-tile=Errors]")
     assert page.find(TROUBLE).count() == 0
     page.open(seen(refused=3))
-    page.tab("Ports")
-    assert page.find(TROUBLE).all_inner_texts() == ["3"]
+    page.tab("Nodes")
+    assert page.find(TROUBLE).all_inner_texts() == ["3 in all"]
 
 
 def test_why_opens_the_node_that_refuses_most(page: BarePage) -> None:
@@ -110,8 +109,8 @@ def test_why_opens_the_node_that_refuses_most(page: BarePage) -> None:
 
 def test_the_capacity_of_an_edge_may_change(page: BarePage) -> None:
     page.open(seen(queued=32, host="cluster"))
-    cells = page.tab("Backpressure").locator("tbody td")
-    assert cells.all_inner_texts()[1:3] == ["32", "64"]
+    cells = page.tab("Backpressure").locator("tbody tr").last.locator("td")
+    assert cells.all_inner_texts()[2:4] == ["32", "64"]
     later = seen(6.0, queued=32, host="cluster")
     page.show(later.model_copy(update={"edges": (later.edges[0].model_copy(update={"capacity": 128}),)}))
-    assert cells.all_inner_texts()[1:3] == ["32", "128"]
+    assert cells.all_inner_texts()[2:4] == ["32", "128"]
