@@ -92,7 +92,7 @@ def test_an_offer_holds_still_under_the_mouse_and_a_press_sends_what_it_shows(pa
     assert page.text(".sw-advice code") == HOSTILE
     assert findings(page.page, ".sw-advice") == []
 
-    undo, slider = page.find("[data-do=undo-advice]"), page.find(".sw-when input")
+    undo, slider = page.find("[data-do=undo-advice]"), page.page.get_by_role("slider", name="Moment shown")
     height = page.find(".sw-advice").bounding_box()
     slider.press("Home")
     expect(undo).to_be_hidden()
@@ -115,7 +115,7 @@ def shown(lab: Lab, cell: str) -> tuple[Notebook, Locator]:
 @pytest.mark.long
 def test_a_slow_api_is_cured_while_a_cell_awaits_and_every_page_has_the_result(lab: Lab) -> None:
     book, console = shown(lab, SLOW_API.format(places=1000))
-    chart = open_tab(console, "Charts").locator(".sw-plot").first
+    chart = open_tab(console, "History").locator(".sw-plot").first
     waiting = book.add("while run.config is None: await asyncio.sleep(0.1)", wait=False)
     console.get_by_role("button", name="Raise concurrency to").click()
     book.wait(waiting)

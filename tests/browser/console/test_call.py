@@ -1,5 +1,7 @@
 """In real JupyterLab, the console shows the failed attempts and the rate of a Call, and changes that rate."""
 
+import re
+
 import pytest
 from playwright.sync_api import expect
 
@@ -43,6 +45,6 @@ def test_the_console_names_the_rate_as_the_limit_and_tunes_it(lab):
     expect(rate).to_have_value("300/min")
     rate.fill("100/min")
     settings.get_by_role("button", name="Apply").click()
-    expect(console).to_contain_text("its rate of 100/min is the limit")
+    expect(console.locator("[data-tile=Bottleneck]")).to_have_attribute("title", re.compile("100/min is the limit"))
     book.screenshot("call-tuned", console)
     book.shut_down()

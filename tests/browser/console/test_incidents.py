@@ -65,7 +65,7 @@ def test_an_ended_incident_leaves_the_strip_and_is_open_again_in_the_past(page):
         page.show(having(*([SILENT] if second < 5 else []), second=second))
     assert page.find(f"{ORANGE}, .sw-incident").count() == 0
     for _ in range(3):
-        page.find("input[type=range]").press("ArrowLeft")
+        page.page.get_by_role("slider", name="Moment shown").press("ArrowLeft")
     expect(page.find(".sw-pill")).to_have_text("Ready, 1 incident")
     expect(page.find(".sw-incident")).to_contain_text(SILENT.sentence)
 

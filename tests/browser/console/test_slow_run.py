@@ -102,6 +102,6 @@ def test_a_silent_source_is_named_before_there_is_a_frontier_and_the_slider_show
     page.find("button[data-do='why-standstill']").click()
     expect(page.find(".sw-drawer-found")).to_have_text("orders has not sent an item yet.")
     for _ in range(2):
-        page.find("input[type=range]").press("ArrowLeft")
+        page.page.get_by_role("slider", name="Moment shown").press("ArrowLeft")
     expect(page.find(MARKED)).to_have_text(["api", "bottleneck"])
     assert page.problems == []

@@ -1,4 +1,4 @@
-"""The figures tell of the present and stay in their place, no text is cut off, names lead to their nodes, and lines light up."""
+"""The figures tell of the present and stay in their place, no text is cut off, names are links, and lines light up."""
 
 import re
 

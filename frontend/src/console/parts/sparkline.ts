@@ -1,7 +1,6 @@
 // A small line that shows a figure over two minutes, and marks each change of the configuration.
 
 import "./sparkline.css";
-import type { Cell } from "../../shared/table.js";
 import { sum } from "../run/frames.js";
 import { marksBetween } from "../run/happenings.js";
 import { lastOf, type Moment } from "../run/moments.js";
@@ -81,14 +80,6 @@ export function sparkline(store: Store, label: string) {
     /** `subject` must change when `read` is about something else. */
     show: (read: (moment: Moment, before?: Moment) => number, subject = "") =>
       draw(subject, (moments) => moments.map((moment, i) => [moment.uptime, read(moment, moments[i - 1])])),
-  };
-}
-
-/** Cells that show the rate of some ports. */
-export function rateCell(store: Store, portsOf: (row: number) => number[]): () => Cell<number> {
-  return () => {
-    const { element, showRate } = sparkline(store, "items a second");
-    return { element, update: (row) => showRate(portsOf(row)) };
   };
 }
 

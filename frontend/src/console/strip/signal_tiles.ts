@@ -5,7 +5,7 @@ import { about, apart, bareTime, bytes, duration, elapsed, eventTime, isDate } f
 import { joined, linkWriter, type Words } from "../parts/names.js";
 import type { Selection } from "../parts/selection.js";
 import { sparkline } from "../parts/sparkline.js";
-import { ageAt, agesOf, HOST_CLOCKS, largest, oldestAge, signal, stateBytes } from "../run/figures.js";
+import { ageAt, agesOf, HOST_CLOCKS, holderOf, largest, oldestAge, signal, stateBytes } from "../run/figures.js";
 import { alarms, causeOf, endOf, isAlarming } from "../run/findings.js";
 import type { Store } from "../run/store.js";
 import { tile } from "./tile.js";
@@ -53,7 +53,7 @@ export function frontierTile(store: Store, selection: Selection): Part {
     spark.show(oldestAge);
     const [age, ageInFull] = ageOf(store);
     const lag = lagText(store, frontier, newest);
-    const notes = [age || (standstill ? "" : lag), holderOf(store, newest > frontier)].filter(Boolean);
+    const notes = [age || (standstill ? "" : lag), heldBy(store)].filter(Boolean);
     const complete = Number.isNaN(frontier) ? "" : `Complete up to ${eventTime(frontier)}; ${lag}.`;
     set(time, day, joined(notes, " · "), `${standstill?.sentence ?? complete} ${ageInFull}`.trim());
   };
@@ -77,9 +77,11 @@ function lagText({ over }: Store, frontier: number, newest: number): string {
   return over ? "complete" : "level with its input";
 }
 
-function holderOf({ over, summary }: Store, isBehind: boolean): Words {
-  const { standstill, holder } = summary;
-  if (!standstill) return isBehind && !over && holder ? ["held by ", { node: holder }] : "";
+function heldBy(store: Store): Words {
+  const { summary } = store;
+  const { standstill } = summary;
+  const holder = holderOf(store);
+  if (!standstill) return holder ? ["held by ", { node: holder }] : "";
   const cause = endOf(summary, standstill.source)?.reachable === false ? "server away" : causeOf(standstill);
   return [{ node: standstill.source }, `: ${cause}`];
 }
