@@ -22,8 +22,8 @@ const ZOOM = 1.3;
 const PAN = 80; // pixels
 /** In a tab of its own, the drawing leaves so many pixels for its caption. */
 const BELOW = 28;
-/** Pixels of the screen that JupyterLab's bars and a cell of one line take. */
-const AROUND = 180;
+/** Pixels of the screen that JupyterLab's bars, a cell of one line and the caption take. */
+const AROUND = 192;
 const ARROWS: Record<string, [number, number]> = {
   ArrowLeft: [-1, 0],
   ArrowRight: [1, 0],
@@ -159,10 +159,16 @@ class GraphPanel {
     const screenHeight = self === top ? innerHeight : 0.85 * screen.height;
     const highest = Math.floor((tab ? tab.clientHeight - BELOW : screenHeight - AROUND) - above);
     if (width === this.room.width && highest === this.highest) return;
+    const keepsAnchor = !this.isSteered() || (this.chosen && width !== this.room.width);
     this.highest = highest;
     this.room = { width, height: tab ? Math.max(0, highest) : 0 };
     this.layOut();
-    if (this.chosen || !this.camera.isMoved) this.scene?.reveal(this.anchor);
+    if (keepsAnchor) this.scene?.reveal(this.anchor);
+  }
+
+  /** Whether the user has moved the view, by hand, by keys or by a search. */
+  private isSteered(): boolean {
+    return this.camera.isMoved || this.found.size > 0 || this.drawing.matches(":has(:focus-visible)");
   }
 
   private layOut(): void {
@@ -239,7 +245,7 @@ class GraphPanel {
     if (!hasTravelled && worst?.id === this.shown.incident) return;
     this.shown = { incident: worst?.id, moment };
     const root = topology.nodes.findIndex(({ name }) => name === worst?.node);
-    if (root < 0 || (!hasTravelled && (this.camera.isMoved || this.selection.current))) return;
+    if (root < 0 || (!hasTravelled && (this.isSteered() || this.selection.current))) return;
     this.anchor = root;
     this.camera.isMoved = false;
     this.scene?.reveal(root);
@@ -251,7 +257,7 @@ class GraphPanel {
     const node = this.store.topology.nodes.findIndex(({ name }) => name === this.selection.node);
     if (node < 0) return;
     this.anchor = node;
-    if (this.selection.isLink) this.camera.isMoved = false;
+    this.camera.isMoved &&= !this.selection.isLink;
     if (this.selection.isLink) this.show(node)?.scrollIntoView({ block: "nearest" });
     else if (!this.drawing.matches(":focus-within")) this.scene?.reveal(node);
   }
