@@ -133,5 +133,5 @@ def test_a_graph_that_nearly_fits_has_no_map_and_its_drawer_tells_of_late_items_
     bare.find(".sw-node[data-name='hourly']").click()
     expect(bare.find(".sw-drawer")).to_be_in_viewport(ratio=0.99, timeout=60_000)
     bare.find("[data-tab='Problems']").click()
-    bare.find("p", has_text="hourly got 2 late items, and sent them to too_late.").wait_for()
+    bare.find("p", has_text="hourly got 2 late items in all, and sent them to too_late.").wait_for()
     bare.screenshot("late")

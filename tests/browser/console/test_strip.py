@@ -76,6 +76,22 @@ def test_a_bottleneck_that_comes_and_goes_moves_nothing(page, width):
     assert page.find(".sw-strip").bounding_box() == before
 
 
+def test_the_timeline_stays_under_the_pointer_while_it_is_dragged_to_a_moment_with_more_lines(page):
+    page.open(seen(1))
+    for second in range(2, 21):
+        unready = {"ready": False, "reasons": ("count cannot reach its server",)} if second < 10 else {}
+        page.show(seen(second, 100 * second, **unready))
+    track, mouse = page.page.get_by_role("slider", name="Moment shown"), page.page.mouse
+    box = track.bounding_box()
+    mouse.move(box["x"] + 0.9 * box["width"], box["y"] + 10)
+    mouse.down()
+    mouse.move(box["x"] + 1, box["y"] + 10, steps=5)
+    expect(page.find(".sw-pill")).to_have_text("Not ready")
+    assert track.bounding_box()["y"] == box["y"]
+    mouse.up()
+    expect(page.find(".sw-reasons")).to_be_in_viewport(ratio=0.99)
+
+
 def refusing(second, field):
     """`parse` refused 300 items in the first seconds, and `hourly` refuses two a second all along."""
     status = windows().model_copy(update={"state": "running", "uptime": second, "taken_at": START + second})

@@ -13,6 +13,9 @@ import { tile } from "./tile.js";
 const LATENCY =
   "From reading an item until the slowest sink has written it. 99 % of the last minute's items took at most this long.";
 
+/** Older items are those of a replay. Their age says less than how far the frontier is behind them. */
+const YEAR = 365 * 86_400;
+
 export function latencyTile(store: Store, selection: Selection): Part {
   const spark = sparkline(store, "latency");
   const why = button("Why?", "why-latency", () => {
@@ -66,7 +69,7 @@ function ageOf(store: Store): [short: string, sentence: string] {
   if (sink < 0) return ["", ""];
   const age = ageAt(store, sink);
   return [
-    `${elapsed(age)} old${signal(store, "ageGrowth", sink) > 0 ? ", growing" : ""}`,
+    age > YEAR ? "" : `${elapsed(age)} old${signal(store, "ageGrowth", sink) > 0 ? ", growing" : ""}`,
     `Data age: the newest complete results at ${store.topology.nodes[sink].name} are ${duration(age)} old.`,
   ];
 }

@@ -10,13 +10,13 @@ export function tile(name: string, foot: Element[], write = asText) {
   const value = h("span", { class: "sw-big" });
   const label = h("span", {}, name);
   const unit = h("span", { class: "sw-unit" });
-  const note = h("span", { class: "sw-note" });
+  const note = h("div", { class: "sw-note" });
   const element = h(
     "div",
     { class: "sw-tile", "data-tile": name },
     h("div", { class: "sw-label" }, label),
     h("div", { class: "sw-figure" }, value, unit),
-    h("div", { class: "sw-notes" }, note),
+    note,
     h("div", { class: "sw-tile-foot" }, ...foot),
   );
   const set = (figure: Words, unitOf: string, noted: Words, whole = plain(figure)) => {
@@ -25,5 +25,5 @@ export function tile(name: string, foot: Element[], write = asText) {
     setText(unit, unitOf);
     write(note, noted);
   };
-  return { element, label, unit, note, set };
+  return { element, label, unit, set };
 }

@@ -50,13 +50,13 @@ export function tiles(store: Store, selection: Selection): Part {
 
 /** The throughput, with the bottleneck and the rest of the input while there are any. */
 function paceTile(store: Store, selection: Selection): Part {
-  const { element, label, note, update: showRate } = throughputTile(store);
+  const { element, label, unit, update: showRate } = throughputTile(store);
   const write = linkWriter(store, selection);
   const slowest = h("span", { "data-tile": "Bottleneck" });
-  const input = h("span", { "data-tile": "Input" });
+  const input = h("span", { class: "sw-unit", "data-tile": "Input" });
   const bar = h("span", { class: "sw-progress" });
   label.after(slowest);
-  note.after(input, bar);
+  unit.after(input, bar);
   const sources = store.topology.nodes.flatMap((node, index) => (node.role === "source" ? [index] : []));
   const update = () => {
     showRate();
@@ -97,7 +97,7 @@ function backlogText({ last, summary }: Store, sources: number[]): string {
 export function throughputTile(store: Store) {
   const spark = sparkline(store, "items a second");
   const lastItem = h("span");
-  const { element, label, note, set } = tile("Throughput", [spark.element, lastItem]);
+  const { element, label, unit, set } = tile("Throughput", [spark.element, lastItem]);
   const update = () => {
     const total = store.total(store.inflow);
     const mean = total && total / (store.last?.uptime ?? 0); // no time passes in some virtual runs
@@ -114,7 +114,7 @@ export function throughputTile(store: Store) {
     setVisible(spark.element, !isSlow);
     spark.showRate(store.inflow);
   };
-  return { element, label, note, update };
+  return { element, label, unit, update };
 }
 
 function bottleneckOf({ slowest, slow_edge, slow_why }: Summary): Words | null {
