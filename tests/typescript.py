@@ -20,6 +20,7 @@ from typing import Annotated, Any, Literal, NotRequired, Union, get_args, get_or
 from pydantic import BaseModel
 from typing_extensions import is_typeddict
 
+from streamweave_lab.engine.questions.code import NodeCode
 from streamweave_lab.jupyter import messages
 from streamweave_lab.jupyter.lab import runs
 from streamweave_lab.status.data.hot_keys import HotKeys
@@ -38,7 +39,7 @@ FILES: dict[str, tuple[type, ...]] = {
         messages.Timeline,
         messages.Visit,
     ),
-    "frontend/src/console/run/generated_answers.ts": (HotKeys, LatencyStep, Lateness, NodeContents, Profile),
+    "frontend/src/console/run/generated_answers.ts": (HotKeys, LatencyStep, Lateness, NodeCode, NodeContents, Profile),
     "frontend/lab/src/generated.ts": (runs.Row,),
 }
 """By file: the classes that it declares, together with all that they refer to."""

@@ -14,6 +14,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator import shard_verbs
 from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.code import CodeQuestion
 from streamweave_lab.engine.questions.incidents import IncidentsQuestion
 from streamweave_lab.engine.questions.routing import on_loop
 from streamweave_lab.engine.questions.settings import SettingsQuestion
@@ -42,6 +43,9 @@ class ClusterInsight:
         if isinstance(question, SettingsQuestion):
             settings = outcome_of(lambda: question.from_graph(cluster.plan.graph, cluster.config, cluster.secrets))
             return cast("Future[T]", settings)
+        if isinstance(question, CodeQuestion):
+            code = outcome_of(lambda: question.from_graph(cluster.plan.graph, cluster.lifecycle, cluster.secrets))
+            return cast("Future[T]", code)
         if isinstance(question, IncidentsQuestion):  # the coordinator judges the run
             incidents = outcome_of(lambda: question.among(cluster.trends.incidents(), SYSTEM_CLOCK.wall()))
             return cast("Future[T]", incidents)

@@ -1,4 +1,4 @@
-"""Look into a run while it works: the items that pass a port, and the settings, state and slow lines of a node.
+"""Look into a run while it works: the items that pass a port, and the code, settings, state and slow lines of a node.
 
 Each kind of question is a class that knows how to answer itself. `routing.py` carries it to the nodes, whether they
 are in this process, on workers, or behind an HTTP server.
@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import Any
 
 from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.engine.questions.code import CodeQuestion
 from streamweave_lab.engine.questions.data.describe import DescribeQuestion, ExamplesQuestion
 from streamweave_lab.engine.questions.data.hot_keys import HotKeysQuestion
 from streamweave_lab.engine.questions.incidents import IncidentsQuestion
@@ -26,6 +27,7 @@ _KINDS: tuple[type[Question[Any]], ...] = (
     ExamplesQuestion,
     HotKeysQuestion,
     IncidentsQuestion,
+    CodeQuestion,
 )
 QUESTIONS = {kind.name: kind for kind in _KINDS}
 """The questions that a console's page may ask by name, and whose HTTP routes are generated from their classes.

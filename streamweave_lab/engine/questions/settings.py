@@ -10,9 +10,10 @@ expressions, and a guess from the names that appear in its code.
 
 from __future__ import annotations
 
+import ast
 import re
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, fields, is_dataclass
 from datetime import date, timedelta
@@ -30,11 +31,13 @@ from streamweave_lab.config.secrets import MASK, Secrets
 from streamweave_lab.config.tuning_form import argument_text
 from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.code.find_source import defaults_in
 from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.fields.picking import expression_of, names_of
 from streamweave_lab.graph.fields.settings import settings_of as declared_settings
 from streamweave_lab.graph.items.redaction import TELLING_WORDS, is_secret_name, show_item
 from streamweave_lab.graph.node import Node
+from streamweave_lab.masking import undeclared_secrets
 from streamweave_lab.operators.function_base import FunctionNode
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.showing import LONGEST, cut_to, show
@@ -54,8 +57,14 @@ _URL_USER = re.compile(r"(?<=://).*@", re.DOTALL)
 _URL_QUERY = re.compile(r"(://[^?#]*[?#]).+", re.DOTALL)
 _AMBIGUOUS_URL = re.compile(r"://[^?#]*[?#].*@", re.DOTALL)
 """A URL with a "?" in its password, or an "@" in its query."""
-_STRING_OR_COMMENT = re.compile(r"""(\"{3}|'{3}|["'])(?:\\.|(?!\1).)*(?:\1|$)|#.*""")
-"""In a line of code: a text in quotes, which may go on in the next line, or a comment."""
+_STRING_OR_COMMENT = re.compile(
+    r"""(?P<open>(?P<long>\"{3}|'{3})|["'])(?P<text>(?:\\[\s\S]|(?!(?P=open))(?(long)[\s\S]|.))*+)(?P<close>(?P=open)?)"""
+    r"|\#(?P<comment>.*)"
+)
+"""In code: a text in quotes, whose end may be in a line that is not given, or a comment."""
+_FIELD = re.compile(r"""(?<=[\w\])]\[)(["'])[\w-]+\1\]""")
+"""The name of a field that is read, as in row["token"]."""
+_LIKE_A_KEY = re.compile(r"(?<![A-Za-z\d])(?=[A-Za-z]*+\d)(?=\d*+[A-Za-z])[A-Za-z\d]{20,}")
 _MAX_ELEMENTS = 12
 """Of a larger collection, only the size is shown."""
 _MAX_TEXT_LENGTH = 2000
@@ -225,13 +234,48 @@ def _without_passwords(text: str) -> str:
     return _ASSIGNED_SECRET.sub(rf"\1{MASK}", text)
 
 
-def code_without_passwords(line: str) -> str:
-    """Mask the passwords in the strings and comments of a line of code.
+def code_without_passwords(code: str, secret_lines: Collection[int] = ()) -> str:
+    """Mask the passwords in the strings and comments of some lines of code. The lines stay as many.
 
-    If the line has a word such as `token`, its strings and comments are masked entirely.
+    Strings and comments are masked entirely in a line that has a word such as `token`, and in the `secret_lines`,
+    which are counted from 0.
     """
-    names_a_secret = is_secret_name(line) or "bearer" in line.lower()
-    return _STRING_OR_COMMENT.sub(lambda match: f'"{MASK}"' if names_a_secret else _without_passwords(match[0]), line)
+    lines = code.split("\n")
+    hidden = {*secret_lines, *(number for number, line in enumerate(lines) if _names_a_secret(line))}
+
+    def masked(match: re.Match[str]) -> str:
+        text = match["text"] or match["comment"] or ""
+        is_hidden = code.count("\n", 0, match.start()) in hidden and not _FIELD.match(code, match.start())
+        is_hidden = is_hidden or "PRIVATE KEY" in text
+        parts = (
+            MASK if is_hidden and part else _without_passwords(_LIKE_A_KEY.sub(MASK, part)) for part in text.split("\n")
+        )
+        return (match["open"] or "#") + "\n".join(parts) + (match["close"] or "")
+
+    return _STRING_OR_COMMENT.sub(masked, code)
+
+
+def secret_lines_in(tree: ast.AST, lines: Sequence[str]) -> set[int]:
+    """Return the numbers of the lines, from 1, of each statement, argument or entry whose first line names a secret."""
+    spans = [
+        (start.lineno, end.end_lineno) for each in ast.walk(tree) for start, end in _spans_in(each) if start and end
+    ]
+    return {n for first, last in set(spans) if _names_a_secret(lines[first - 1]) for n in range(first, last + 1)}
+
+
+def _spans_in(node: Any) -> Iterable[tuple[Any, Any]]:
+    """Return the first and the last node of each thing in which a name may stand lines before its value."""
+    if isinstance(node, ast.Dict):
+        return zip(node.keys, node.values, strict=True)
+    if isinstance(node, ast.arguments):
+        return defaults_in(node)
+    is_block = isinstance(getattr(node, "body", None), list)
+    return [(node, node)] if hasattr(node, "lineno") and not is_block else []
+
+
+def _names_a_secret(line: str) -> bool:
+    words = re.findall(r"[\w-]+", line)
+    return is_secret_name(line) or "bearer" in line.lower() or any(map(undeclared_secrets.is_secret_name, words))
 
 
 # --- The fields of the configuration that a node uses ---

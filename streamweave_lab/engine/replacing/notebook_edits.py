@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.core.snapshots.older_classes import warn_of_replaced_classes
 from streamweave_lab.extras import optional
+from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.code.edits import Edits
 from streamweave_lab.operators.map import Map
 from streamweave_lab.tracebacks.debugger import running_shell
@@ -62,6 +63,12 @@ def _watch_new_runs(_cell: object = None) -> list[BaseRun]:
         if lifecycle not in _EDITS_BY_RUN:
             _EDITS_BY_RUN[lifecycle] = Edits(run.graph, _nodes_in_other_processes(run))
     return list(runs.values())
+
+
+def code_in_use(lifecycle: Lifecycle, node: str) -> Definitions:
+    """Return where to read the code that a node of a run executes, whatever cells have defined since."""
+    edits = _EDITS_BY_RUN.get(lifecycle)
+    return Definitions() if edits is None else edits.in_use(node)
 
 
 def _check_after_cell(_cell: object) -> None:

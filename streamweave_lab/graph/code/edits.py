@@ -101,6 +101,10 @@ class Edits:
         self.sentences = sentences
         self.with_old_code = tuple(node for node in sentences if outdated[node] or node in self._nodes_elsewhere)
 
+    def in_use(self, node: str) -> Definitions:
+        """Return where to read the code that a node executes. Other processes still have that of the start."""
+        return self._code_at_start if node in self._nodes_elsewhere else Definitions()
+
     def newly_replaced_classes(self) -> set[type]:
         """Return the old classes whose global names now stand for something else. Each is returned only once."""
         replaced = {

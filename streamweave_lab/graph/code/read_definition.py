@@ -118,9 +118,7 @@ def _read_function(function: FunctionType) -> Definition:
     else:  # a function of Python or of this package counts by its name, so that an upgrade is not taken for an edit
         definition.description.append(code.co_qualname)
 
-    parameters = code.co_varnames[: code.co_argcount]
-    defaults = dict(zip(reversed(parameters), reversed(function.__defaults__ or ()), strict=False))  # of the last ones
-    defaults |= function.__kwdefaults__ or {}
+    defaults = defaults_of(function)
     definition.description += [describe_argument(name, value, definition.held_code) for name, value in defaults.items()]
 
     closure = closure_of(function)
@@ -134,6 +132,13 @@ def _read_function(function: FunctionType) -> Definition:
             if name not in instructions.writes:
                 _add_global(definition, function.__globals__, name, instructions.attributes)
     return definition
+
+
+def defaults_of(function: FunctionType) -> dict[str, Any]:
+    """Return the defaults of a function by the names of their parameters."""
+    parameters = function.__code__.co_varnames[: function.__code__.co_argcount]
+    defaults = dict(zip(reversed(parameters), reversed(function.__defaults__ or ()), strict=False))  # of the last ones
+    return defaults | (function.__kwdefaults__ or {})
 
 
 def _add_global(definition: Definition, namespace: dict[str, Any], name: str, attributes: Collection[str] = ()) -> None:

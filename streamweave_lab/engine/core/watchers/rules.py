@@ -13,6 +13,7 @@ from streamweave_lab.engine.core.runners.base import NodeFailed
 from streamweave_lab.engine.core.watchers.watcher import Watcher
 from streamweave_lab.errors import BrokenRuleError, user_failure
 from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.fields.fields import absent_as_missing, field_reader, names_in
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.items.redaction import show_item
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.events.item_texts import ItemTexts
 
 _LONGEST_ITEM = 500
+_SHORT_VALUE = 40
 _PORT_ADVICE = re.compile("; (filter out such items, )?or connect the port error")
 """Errors of expressions end like this, but an Expect has no such port."""
 
@@ -36,6 +38,12 @@ def watch_rules(core: Core) -> None:
     for runner in core.runners:
         if runner.facts.rules:
             runner.attach(RuleWatch(runner))
+
+
+def _fields_named_by(function: Any, item: Any) -> list[str]:
+    """Return the fields of an item whose names occur in the code of a function. It probably reads those."""
+    words = {word for code in with_inner(function.__code__) for word in (*code.co_consts, *code.co_names)}
+    return [name for name in names_in(item) if name in words]
 
 
 @dataclass
@@ -86,16 +94,20 @@ class RuleWatch(Watcher, RuleListener):
 
     def _reason(self, texts: ItemTexts, rule: str, item: Any, outcome: Outcome) -> str:
         """Return why an item broke a rule, with the fields that it reads: the text of a wide item may lack them."""
-        if isinstance(outcome, BaseException):
-            return f"the rule raised {_PORT_ADVICE.sub('', texts.error(outcome))}"
         reason = "the result is missing" if outcome is None else "the result is false"
-        expression = expression_of(self._node._rules[rule])
-        if expression is not None and texts.redact is show_item:
+        if has_raised := isinstance(outcome, BaseException):
+            reason = f"the rule raised {_PORT_ADVICE.sub('', texts.error(outcome))}"
+        test = self._node._rules[rule]
+        expression = expression_of(test)
+        if texts.redact is show_item and not (has_raised and expression is not None):  # its error names the field
             with absent_as_missing(), suppress(*user_failure()):
-                values = {name: field_reader(name)(item) for name in expression.fields}
+                names = _fields_named_by(test, item) if expression is None else expression.fields
+                values = {name: field_reader(name)(item) for name in names}
                 if absent := [name for name in values if values[name] is None and name not in names_in(item)]:
                     return f"{reason}, and the item has no field {show(absent[0], 80)}"
-                return f"{reason} with {texts.item('', values)}"
+                if values:  # long ones last, so that they push no other field out of the text
+                    ordered = sorted(values.items(), key=lambda pair: len(show(pair[1])) > _SHORT_VALUE)
+                    return f"{reason} with {texts.item('', dict(ordered))}"
         return reason
 
     def failure(self, rule: str, error: BrokenRuleError) -> BaseException:
