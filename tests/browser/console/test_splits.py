@@ -66,9 +66,8 @@ def test_the_drawer_lists_splits_and_progress_names_the_one_that_holds_the_front
     expect(console.locator(".sw-drawer .sw-state")).to_be_visible()
     expect(splits).to_be_hidden()
     console.locator(".sw-drawer [data-tab=Speed]").click()
-    expect(console.locator(".sw-drawer [data-note='columns']")).to_contain_text(
-        "Rows begin at the source: Lines gives only rows"
-    )
+    expect(console.locator(".sw-drawer-frontier")).to_be_visible()
+    expect(console.locator(".sw-drawer [data-note='columns']")).to_be_hidden()  # for so few rows it does not matter
     book.add("await run.stop()")
     book.show(0)
     expect(progress.get_by_text("holds back the event time")).to_have_count(0)

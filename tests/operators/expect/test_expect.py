@@ -171,3 +171,23 @@ def test_only_an_expect_may_leave_a_port_broken_open_also_in_a_part():
 def test_wrong_arguments_are_named(by_name, keywords, named):
     with pytest.raises(GraphError, match=named):
         sw.Expect("checks", by_name, **keywords)
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [lambda row: row["price"] > 0, lambda row: row["price"] / 0, (sw.col("note") == "") | (sw.col("price") > 0)],
+)
+def test_the_example_of_a_wide_item_has_the_field_that_the_rule_reads(rule):
+    row = {"note": "x" * 600, "price": -3}
+    with pytest.warns(RuntimeWarning, match="with {'price': -3"):
+        graph([row] * 50, sw.Expect("checks", positive=rule)).run_to_end()
+
+
+def test_a_field_that_raises_when_it_is_read_for_an_example_does_not_fail_the_run():
+    class Order:
+        @property
+        def price(self):
+            raise OSError
+
+    with pytest.warns(RuntimeWarning, match="the rule raised OSError"):
+        graph([Order()] * 50, sw.Expect("checks", positive=lambda order: order.price > 0)).run_to_end()

@@ -23,8 +23,8 @@ test("a node shows its output first, and only connected ports", () => {
 
 test("the edge and the sink of refused items lead to the reasons", () => {
   expect(subjectOf(shape, { kind: "node", name: "bad" }).refusers).toContain("x.y");
-  expect(subjectOf(shape, { kind: "edge", name: "x.y.error -> bad.in" }).refusalsFirst).toBe(true);
-  expect(subjectOf(shape, { kind: "edge", name: "x.y.out -> good.in" }).refusalsFirst).toBe(false);
+  expect(subjectOf(shape, { kind: "edge", name: "x.y.error -> bad.in" }).hasRefusals).toBe(true);
+  expect(subjectOf(shape, { kind: "edge", name: "x.y.out -> good.in" }).hasRefusals).toBe(false);
 });
 
 test.each([

@@ -19,14 +19,14 @@ import { joined, linkWriter, type Words, type Writer } from "../parts/names.js";
 import type { Selection } from "../parts/selection.js";
 import { tabs } from "../parts/tabs.js";
 import { workOf } from "../parts/tones.js";
-import { matchText, stateText } from "../run/figures.js";
+import { errorSpeed, matchText, stateText } from "../run/figures.js";
 import { editOf, findingsAt } from "../run/findings.js";
 import type { Link } from "../run/link.js";
-import { lastOf, type Moment } from "../run/moments.js";
 import { nodeOf } from "../run/port_names.js";
 import { speedText } from "../run/speed.js";
 import type { Store } from "../run/store.js";
 import { nodeShards } from "../shards/panel.js";
+import { codePart } from "./code.js";
 import { hotKeysPart } from "./data/keys.js";
 import { fieldsPart } from "./data/tab.js";
 import { frontierText } from "./frontier.js";
@@ -36,7 +36,7 @@ import { hasLateItems, latePart } from "./late.js";
 import { latencyPart } from "./latency.js";
 import { Place } from "./place.js";
 import { profilePart } from "./profile.js";
-import { errorRate, refusedBy, refusedPart } from "./refused.js";
+import { QUIET, refusedBy, refusedPart } from "./refused.js";
 import { rulesPart } from "./rules.js";
 import { type Section, tabOf } from "./sections.js";
 import { nodeSettings } from "./settings.js";
@@ -46,6 +46,8 @@ import { type Subject, subjectOf } from "./subject.js";
 import { Subscription, type Want } from "./subscription.js";
 
 const isLive = true;
+/** As in engine/core/columns/advice.py. For fewer rows it does not matter whether they travel as columns. */
+const MANY_ROWS = 50_000;
 
 export function drawerPanel(link: Link, store: Store, selection: Selection): Required<Part> {
   const subscription = new Subscription(link);
@@ -213,9 +215,12 @@ function sheetOf(
         isLive,
       },
     ]),
-    tabOf("Code", [{ name: "Arguments", make: () => settings, isLive }]),
+    tabOf("Code", [
+      { name: "Function", title: "", make: () => codePart(link, node.name), isLive },
+      { name: "Arguments", title: "", make: () => settings, isLive },
+    ]),
   ];
-  const body = tabs(all, h("span", { hidden: true }), redraw);
+  const body = tabs(all, isNode ? settings.line : h("span", { hidden: true }), redraw);
   body.element.querySelector("[role=tablist]")?.setAttribute("aria-label", `Details of ${subject.name}`);
   for (const panel of body.element.querySelectorAll("[role=tabpanel]")) panel.setAttribute("tabindex", "0");
   const title = subject.name.replace(" -> ", " → ");
@@ -225,10 +230,11 @@ function sheetOf(
   const line = (attributes: Attributes, text: () => string) => optionalLine(attributes, () => (isNode ? text() : ""));
   const lines = [
     line({ class: "sw-drawer-note", "data-note": "server" }, () => endText(store, subject.node)),
-    // How it sets the pace of the run. An incident says more, and is in Problems.
-    line({ class: "sw-drawer-found" }, () =>
-      openAt(store, node.name).length ? "" : findingsAt(store.summary, node.name).join(" "),
-    ),
+    // How it sets the pace of the run. Its incidents are in Problems.
+    line({ class: "sw-drawer-found" }, () => {
+      const isTold = openAt(store, node.name).some((each) => each.node === node.name);
+      return isTold ? "" : findingsAt({ ...store.summary, incidents: [] }, node.name).join(" ");
+    }),
     line({ class: "sw-drawer-edited" }, () => editOf(store.summary, node.name)),
   ];
   const head = h(
@@ -238,7 +244,6 @@ function sheetOf(
     h("span", { class: "sw-soft sw-short" }, isNode ? node.kind : subject.kind),
     button("Close", "close-drawer", shut),
     facts,
-    isNode && settings.line,
     ...lines.map(({ element }) => element),
   );
   const update = () => {
@@ -258,25 +263,17 @@ function sheetOf(
     body.close?.();
   };
   const element = h("div", { class: "sw-drawer-sheet" }, head, body.element);
-  const isRefusing = subject.refusalsFirst && subject.refusers.some((name) => errorRate(store, name) > 0);
+  const comes = (counter: "errors" | "late") => {
+    const { rate, quiet } = errorSpeed(store, counter, [subject.node]);
+    return rate > 0 || quiet < QUIET;
+  };
+  const hasTrouble = isNode && (openAt(store, node.name).length > 0 || comes("errors") || comes("late"));
   // At its input, because nothing may come out.
   if (first === "Items" && watch) watch("");
   else if (first) open(first);
-  else if (isRefusing || (isNode && hasTrouble(store, subject.node))) open("Problems");
+  else if (hasTrouble || (subject.hasRefusals && hasRefused())) open("Problems");
   else if (hasSplits()) open("State");
   return { element, update, close };
-}
-
-/** Whether an incident is open at a node, or late items have come to it in the last minute. */
-function hasTrouble(store: Store, node: number): boolean {
-  const { name } = store.topology.nodes[node];
-  const [before] = lastOf(store.seconds, 60);
-  const getsLate = before && !store.over && store.tooLate(node) > tooLateAt(before, node, name);
-  return getsLate || openAt(store, name).length > 0;
-}
-
-function tooLateAt({ late, summary }: Moment, node: number, name: string): number {
-  return late[node] + (summary.counts?.find((each) => each.node === name && each.field === "partly_late")?.count ?? 0);
 }
 
 function portWords(port: string): Words {
@@ -326,7 +323,7 @@ function flowPart(store: Store, { kind, name, node }: Subject, ports: number[], 
     ports.length > MOST_LINES && h("p", { class: "sw-drawer-note" }, `The chart has the first ${MOST_LINES} ports.`);
   const columns = optionalLine({ class: "sw-drawer-note", "data-note": "columns" }, () => {
     const notes = store.summary.columns ?? {};
-    return kind === "node" && Object.hasOwn(notes, name) ? notes[name] : "";
+    return kind === "node" && store.total(store.inflow) >= MANY_ROWS && Object.hasOwn(notes, name) ? notes[name] : "";
   });
   const update = () => {
     if (store.last) write(frontier, frontierText(store.topology, store.last, node, store.over));

@@ -1,5 +1,6 @@
 // The section Late: how late items come, and which lag would keep them. status/lateness/answer.py describes the answer.
 
+import type { Lateness, LateRow } from "../run/generated_answers.js";
 import "./late.css";
 import { h, type Part, setStyle, setVisible } from "../parts/dom.js";
 import { count, counted } from "../parts/format.js";
@@ -13,23 +14,6 @@ import { adviceList } from "../strip/advice/list.js";
 import { asking, type Reply } from "./asking.js";
 import { ItemTable } from "./items/table.js";
 import { fate } from "./refused.js";
-
-interface Row {
-  late_by: string;
-  items: number;
-  lag: string;
-  keeps: string;
-  is_advised: boolean;
-}
-
-interface Lateness {
-  node: string;
-  /** By source. */
-  lags: Record<string, number>;
-  sentence: string;
-  rows: Row[];
-  samples: { item: string; time: number }[];
-}
 
 const HEADS = ["Late by under", "Items", "Lag", "Would keep"];
 
@@ -51,7 +35,7 @@ export function hasLateItems(store: Store, node: number): boolean {
   return [...reached, ...senders.map(({ source }) => nodeOf(source))].some((each) => late.has(each));
 }
 
-function rowOf({ late_by, items, lag, keeps, is_advised }: Row, most: number): HTMLElement {
+function rowOf({ late_by, items, lag, keeps, is_advised }: LateRow, most: number): HTMLElement {
   const bar = h("span", { class: "sw-late-bar" });
   setStyle(bar, "width", `${(100 * items) / most}%`);
   return h(

@@ -9,32 +9,26 @@ import { linkWriter } from "../parts/names.js";
 import type { Selection } from "../parts/selection.js";
 import { HOST_CLOCKS, largest, signal } from "../run/figures.js";
 import { sum } from "../run/frames.js";
+import type { LatencyStep } from "../run/generated_answers.js";
 import type { Link } from "../run/link.js";
 import { asking } from "./asking.js";
 
-/** As in status/signals/latency.py. */
-interface Step {
-  node: string;
-  waited: number;
-  stayed: number;
-}
-
 const MEANS = "The table has the means of the last minute. Where streams meet, it follows the slowest.";
-const secondsOf = ({ waited, stayed }: Step) => waited + stayed;
+const secondsOf = ({ waited, stayed }: LatencyStep) => waited + stayed;
 
 export function latencyPart(link: Link, sink: number, selection: Selection): Part {
   const { store } = link;
   const write = linkWriter(store, selection);
-  let steps: Step[] = [];
+  let steps: LatencyStep[] = [];
   let refusal = "";
-  const share = (step: Step) => secondsOf(step) / sum(steps.map(secondsOf));
+  const share = (step: LatencyStep) => secondsOf(step) / sum(steps.map(secondsOf));
   const time = (field: "waited" | "stayed") => ({
     numeric: true,
     width: 72,
-    value: (step: Step) => step[field],
-    text: (step: Step) => (step[field] ? elapsed(step[field]) : "–"),
+    value: (step: LatencyStep) => step[field],
+    text: (step: LatencyStep) => (step[field] ? elapsed(step[field]) : "–"),
   });
-  const table = new Table<Step>({
+  const table = new Table<LatencyStep>({
     label: "Latency by node",
     filter: false,
     order: { column: 3, descending: true },
@@ -75,7 +69,7 @@ export function latencyPart(link: Link, sink: number, selection: Selection): Par
     table.update(steps);
     chart.update();
   };
-  const ask = asking<Step[]>(link, "latency", element, ({ found = [], reason }) => {
+  const ask = asking<LatencyStep[]>(link, "latency", element, ({ found = [], reason }) => {
     steps = found;
     refusal = reason ? `Where it is spent is not known: ${reason}.` : "";
     draw();

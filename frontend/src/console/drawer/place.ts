@@ -66,7 +66,11 @@ export class Place {
     const stage = drawer.parentElement;
     if (drawer.hidden || !stage) return;
     const { top, height } = drawer.getBoundingClientRect();
-    const drawing = { top: stage.getBoundingClientRect().top, bottom: top + this.lift };
+    const tabRow = stage.querySelector(":scope > .sw-tabs > .sw-tabrow"); // it is never covered
+    const drawing = {
+      top: tabRow?.getBoundingClientRect().bottom ?? stage.getBoundingClientRect().top,
+      bottom: top + this.lift,
+    };
     const view = viewOf(drawer);
     const node = keptClear(stage, view.bottom - view.top - height - GAP) ?? { top: drawing.top, bottom: drawing.top };
     const wanted = topOf({ view, drawing, node, height }, this.isAbove);
@@ -81,10 +85,10 @@ export class Place {
   }
 }
 
-/** Return the span of what is chosen in the drawing, and of the keyboard's focus. A long edge gets only `room`. */
+/** Return the span of what is chosen in the drawing or a table, and of the keyboard's focus. A long edge gets only `room`. */
 function keptClear(stage: Element, room: number): Span | null {
-  const kept = stage.querySelectorAll(".sw-drawing [aria-pressed=true], .sw-drawing :focus-visible");
-  const boxes = [...kept].map((each) => each.getBoundingClientRect());
+  const kept = stage.querySelectorAll(".sw-drawing [aria-pressed=true], .sw-drawing :focus-visible, tr[aria-current]");
+  const boxes = [...kept].map((each) => each.getBoundingClientRect()).filter(({ width }) => width > 0); // not of a closed tab
   if (!boxes.length) return null;
   return {
     top: Math.min(...boxes.map(({ top }) => top)),

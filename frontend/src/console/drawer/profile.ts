@@ -1,36 +1,20 @@
 // The section Profile: the lines of the user's code in which a node spends its time.
 
+import type { Profile, ProfileLine } from "../run/generated_answers.js";
 import "./profile.css";
 import { button, h, type Part, setAttribute, setStyle, setText } from "../parts/dom.js";
 import { percent } from "../parts/format.js";
 import type { Link } from "../run/link.js";
 import { askOnce, type Reply } from "./asking.js";
 
-/** As in status/profile.py. */
-interface Line {
-  file: string;
-  line: number;
-  function: string;
-  text: string;
-  calls: string;
-  waits: boolean;
-  is_exact: boolean;
-  share: number;
-}
-
-interface Profile {
-  summary: string;
-  lines: Line[];
-}
-
 const SECONDS = [3, 10, 30];
 
-function placeOf({ file, line, function: name, is_exact }: Line): string {
+function placeOf({ file, line, function: name, is_exact }: ProfileLine): string {
   if (!line) return is_exact ? "outside your code" : "outside your code, or at the end of your function";
   return `${file}, line ${line}${is_exact ? "" : " or just before"}, in ${name}`;
 }
 
-function rowOf(line: Line): HTMLElement {
+function rowOf(line: ProfileLine): HTMLElement {
   const bar = h("span", { class: "sw-profile-bar" });
   setStyle(bar, "width", `${100 * line.share}%`);
   const awaits = line.waits ? "awaits at " : "";

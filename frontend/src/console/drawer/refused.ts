@@ -3,7 +3,8 @@
 import { h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
 import { about, clock, count, counted, inSpan } from "../parts/format.js";
 import { joined, type Words, type Writer } from "../parts/names.js";
-import { growth, lastOf, type Moment, SECONDS_KEPT } from "../run/moments.js";
+import { errorSpeed } from "../run/figures.js";
+import { growth, lastOf, type Moment } from "../run/moments.js";
 import { nodeOf } from "../run/port_names.js";
 import { speedOf } from "../run/speed.js";
 import type { Store } from "../run/store.js";
@@ -13,33 +14,27 @@ import type { Subject } from "./subject.js";
 import type { DrawerNews, Refusal, Want } from "./subscription.js";
 
 /** A kind is over when it has not come for so many seconds, and for three of its longest gaps. */
-const QUIET = 10;
+export const QUIET = 10;
 const RATE_SECONDS = 5;
 const SAMPLES = 120;
 
-type Counter = (moment: Moment) => number;
+type Sample = Moment & { count: number };
 
-function errorsOf(store: Store, name: string): Counter {
-  const node = store.topology.nodes.findIndex((each) => each.name === name);
-  return ({ errors }) => errors[node];
-}
+const indexOf = (store: Store, name: string) => store.topology.nodes.findIndex((each) => each.name === name);
 
 export function refusedBy(store: Store, name: string): number {
-  return store.last ? errorsOf(store, name)(store.last) : 0;
+  return store.last?.errors[indexOf(store, name)] ?? 0;
 }
 
-function rateIn(store: Store, moments: Moment[], read: Counter): number {
-  const now = (store.last?.uptime ?? 0) + store.idle();
-  return speedOf(moments, read, growth(lastOf(moments, RATE_SECONDS), read, false), now).rate;
-}
-
-/** A node's errors a second, from the frames; NaN if too few were seen. */
-export function errorRate(store: Store, name: string): number {
-  return store.over ? 0 : rateIn(store, lastOf(store.seconds, SECONDS_KEPT), errorsOf(store, name));
+function rateOf(samples: Sample[]): number {
+  const read = (moment: Moment) => (moment as Sample).count;
+  const present = growth(lastOf(samples, RATE_SECONDS), read, false);
+  return speedOf(samples, read, present, samples.at(-1)?.uptime ?? 0).rate;
 }
 
 /** Seconds from a kind's newest example, which is at most a second older than its newest error, to the moment. */
 function quietOf(store: Store, { examples = [] }: Refusal): number {
+  if (store.moment !== null && !store.keptRefusals) return NaN; // the example is of another time
   return (store.last?.wall ?? NaN) + store.idle() - examples[0]?.at;
 }
 
@@ -114,17 +109,15 @@ function cardOf(store: Store, { node, kind, place }: Refusal, named: boolean, wr
     list.show(rows);
   });
   // The frames count only all errors of a node together, so the count of a kind is noted while it is shown.
-  const samples: (Moment & { count: number })[] = [];
+  const samples: Sample[] = [];
   const showRate = (comes: boolean, isAlone: boolean) => {
     const { last } = store;
     if (last && store.moment === null && last.uptime >= (samples.at(-1)?.uptime ?? -1) + 1) {
       samples.push({ ...last, count: known.count ?? 0 });
       samples.splice(0, samples.length - SAMPLES);
     }
-    const whole = comes ? errorRate(store, node) : 0;
-    const own = isAlone
-      ? whole
-      : store.moment === null && rateIn(store, samples, (each) => (each as (typeof samples)[0]).count);
+    const whole = comes ? errorSpeed(store, "errors", [indexOf(store, node)]).rate : 0;
+    const own = isAlone ? whole : store.moment === null && rateOf(samples);
     const quiet = quietOf(store, known);
     let said = quiet >= 0 && !store.over ? `last ${about(quiet)} ago` : "";
     if (comes && own) said = inSpan(own).join("/");
@@ -154,13 +147,21 @@ export function refusedPart(store: Store, { refusers }: Subject, want: Want, wri
       if (list.children[i] !== element) list.insertBefore(element, list.children[i] ?? null);
     }
     const sentences: Words[] = refusers.flatMap((name) => {
-      const own = all.filter(({ known }) => known.node === name);
-      const items = own.reduce((sum, { known }) => sum + (known.count ?? 0), 0) || refusedBy(store, name);
+      const items = refusedBy(store, name);
       const refused = `refused ${counted(items, "item")} in all,`;
       return items ? [joined([{ node: name }, refused, fate(store, name, "error", items)], " ")] : [];
     });
     if (!cards.size && missing) sentences.push(missing);
-    if (store.moment !== null && !kept) sentences.push("The kinds are those of the present.");
+    if (store.moment !== null && !kept) {
+      const { rate } = errorSpeed(
+        store,
+        "errors",
+        refusers.map((name) => indexOf(store, name)),
+      );
+      sentences.push(
+        `${rate > 0 ? `The rate was ${inSpan(rate).join("/")}. ` : ""}The kinds are those of the present.`,
+      );
+    }
     write(note, joined(sentences, " "));
   };
   const onNews = (news: DrawerNews) => {

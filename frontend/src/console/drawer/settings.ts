@@ -1,5 +1,5 @@
 // The settings of a node. The section Arguments has a form for those that can change, and lists the other arguments.
-// A line in the head of the drawer has the present values, and leads to their fields.
+// A line beside the drawer's tabs has the present values, and leads to their fields.
 
 import { h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
 import type { Link } from "../run/link.js";

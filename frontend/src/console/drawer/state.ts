@@ -1,5 +1,6 @@
 // The section State: what a node holds. status/node_contents.py describes the answer.
 
+import type { KeyContents, NodeContents } from "../run/generated_answers.js";
 import "./state.css";
 import { button, h, type Part, setText, setVisible } from "../parts/dom.js";
 import { counted } from "../parts/format.js";
@@ -7,22 +8,6 @@ import type { Link } from "../run/link.js";
 import { asking, type Reply } from "./asking.js";
 
 const TYPING = 250; // milliseconds after the last key until the run is asked
-
-interface KeyContents {
-  key: string;
-  values: { value: string; window: string; items: number | null; basis: string }[];
-  timers: string[];
-  has_more: boolean;
-  bytes: number | null;
-  shard: number | null;
-}
-
-interface NodeContents {
-  summary: string;
-  keys: KeyContents[];
-  key_count: number | null;
-  attributes: [string, string][];
-}
 
 function bytesText(bytes: number): string {
   const short = Number(bytes.toPrecision(2));

@@ -15,8 +15,8 @@ export interface Subject extends Selected {
   ports: string[];
   /** The node itself, and those whose refused items it receives. */
   refusers: string[];
-  /** Whether refused items are the first thing to show, if there are any. */
-  refusalsFirst: boolean;
+  /** Whether its items are those that a node has refused. */
+  hasRefusals: boolean;
 }
 
 const isError = (port: string) => port.endsWith(".error");
@@ -36,6 +36,6 @@ export function subjectOf({ nodes, edges }: Shape, { kind, name }: Selected): Su
     edge: edges.findIndex(({ source, target }) => `${source} -> ${target}` === name),
     ports: ports.toSorted((a, b) => Number(isSide(a)) - Number(isSide(b))),
     refusers: [...new Set([owner, ...senders.map(({ source }) => nodeOf(source))])],
-    refusalsFirst: kind === "node" || isError(port) || senders.length > 0,
+    hasRefusals: (kind !== "node" && isError(port)) || senders.length > 0,
   };
 }

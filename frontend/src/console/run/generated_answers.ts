@@ -52,6 +52,13 @@ export interface Lateness {
   partly_late: number;
 }
 
+/** The code of one node. */
+export interface NodeCode {
+  /** At most 20: each function that it was given, followed by the user's functions that this calls. */
+  pieces: CodePiece[];
+  left_out: number;
+}
+
 /** What a node holds. Printed or in a notebook, it reads as a few sentences and a list of keys. */
 export interface NodeContents {
   node: string;
@@ -134,6 +141,19 @@ export interface LateRow {
   /** The share of all items that this lag would keep, such as "99.9 %". */
   keeps: string;
   is_advised: boolean;
+}
+
+/** One function, class or expression. */
+export interface CodePiece {
+  /** That of the function or class, after that of the argument if it was given by keyword. */
+  name: string;
+  /** With secrets masked. It is empty if `note` says why there is none. */
+  text: string;
+  note: string;
+  /** Such as "shop.py" or "cell [3]"; empty for an expression. */
+  file: string;
+  /** The number of the first line. */
+  line: number;
 }
 
 /** What a node holds for one key. */

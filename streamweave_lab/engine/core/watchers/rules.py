@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING, Any, cast
@@ -95,20 +94,24 @@ class RuleWatch(Watcher, RuleListener):
     def _reason(self, texts: ItemTexts, rule: str, item: Any, outcome: Outcome) -> str:
         """Return why an item broke a rule, with the fields that it reads: the text of a wide item may lack them."""
         reason = "the result is missing" if outcome is None else "the result is false"
-        if has_raised := isinstance(outcome, BaseException):
-            reason = f"the rule raised {_PORT_ADVICE.sub('', texts.error(outcome))}"
         test = self._node._rules[rule]
         expression = expression_of(test)
-        if texts.redact is show_item and not (has_raised and expression is not None):  # its error names the field
-            with absent_as_missing(), suppress(*user_failure()):
+        if isinstance(outcome, BaseException):
+            reason = f"the rule raised {_PORT_ADVICE.sub('', texts.error(outcome))}"
+        # The error of an expression names the field by itself.
+        if texts.redact is not show_item or (expression is not None and isinstance(outcome, BaseException)):
+            return reason
+        try:
+            with absent_as_missing():
                 names = _fields_named_by(test, item) if expression is None else expression.fields
                 values = {name: field_reader(name)(item) for name in names}
-                if absent := [name for name in values if values[name] is None and name not in names_in(item)]:
-                    return f"{reason}, and the item has no field {show(absent[0], 80)}"
-                if values:  # long ones last, so that they push no other field out of the text
-                    ordered = sorted(values.items(), key=lambda pair: len(show(pair[1])) > _SHORT_VALUE)
-                    return f"{reason} with {texts.item('', dict(ordered))}"
-        return reason
+            if absent := [name for name in values if values[name] is None and name not in names_in(item)]:
+                return f"{reason}, and the item has no field {show(absent[0], 80)}"
+        except user_failure():  # a property may raise, and not every function has code
+            return reason
+        # Long values come last, so that they push no other field out of the text.
+        ordered = dict(sorted(values.items(), key=lambda pair: len(show(pair[1])) > _SHORT_VALUE))
+        return f"{reason} with {texts.item('', ordered)}" if values else reason
 
     def failure(self, rule: str, error: BrokenRuleError) -> BaseException:
         """Return the exception that fails the run at the first item that broke the rule, if that was in this run."""

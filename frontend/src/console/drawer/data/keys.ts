@@ -1,18 +1,12 @@
 // The section Hot keys: the keys of a node that got the most of its recent items.
 
+import type { HotKey, HotKeys } from "../../run/generated_answers.js";
 import "./data.css";
 import { h, type Part, setLongText, setStyle, setText } from "../../parts/dom.js";
 import { percent } from "../../parts/format.js";
 import type { Link } from "../../run/link.js";
 import { asking, LOOK_PAUSES, type Reply } from "../asking.js";
 import { listOf } from "./table.js";
-
-/** As in status/data/hot_keys.py. */
-interface HotKey {
-  key: string;
-  share: number;
-  shard: number | null;
-}
 
 function keyRow() {
   const key = h("span", { class: "sw-drawer-code" });
@@ -30,7 +24,7 @@ export function hotKeysPart(link: Link, node: string, reader: string): Part {
   const note = h("p", { class: "sw-drawer-note" }, "Looking…");
   const list = listOf(h("ol", { class: "sw-drawer-list", "aria-label": `Hot keys of ${node}` }), keyRow);
   const element = h("div", { class: "sw-hot-keys" }, note, list.element);
-  const onReply = ({ found, reason }: Reply<{ summary: string; keys: HotKey[] }>) => {
+  const onReply = ({ found, reason }: Reply<HotKeys>) => {
     setText(note, found ? found.summary : `No answer: ${reason}`);
     list.show(found?.keys ?? []);
   };
