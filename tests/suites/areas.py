@@ -45,7 +45,7 @@ _PACKAGE = {
     "graph/operations graph/values": "graph/fields graph/operations judge",
     "installation.py": "promises/test_names.py",
     "jupyter": "browser/test_quickstart.py",
-    "jupyter/static": "browser/console jupyter/test_assets.py",
+    "jupyter/static": "browser/console browser/drawer jupyter/test_assets.py",
     "launch": "engine/starting verbs",
     "network_errors.py": "systems/web",
     "operators/combining operators/keyed operators/windows": "judge",
@@ -65,7 +65,7 @@ _OTHERS = {
         "tests/manual tests/test_reference.py"
     ),
     "binder": "tests/browser/test_binder_environment.py tests/notebooks/test_binder.py",
-    "frontend": "tests/browser/console tests/browser/drawing tests/jupyter/test_assets.py",
+    "frontend": "tests/browser/console tests/browser/drawer tests/browser/drawing tests/jupyter/test_assets.py",
     "frontend/lab streamweave_lab/jupyter/lab": (
         "tests/browser/test_lab_extension.py tests/cli/commands/test_quickstart_lab.py tests/jupyter/lab"
     ),

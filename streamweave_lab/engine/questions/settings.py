@@ -178,7 +178,8 @@ def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
     if value is None or isinstance(value, Number | range | date | timedelta | Enum):
         return secrets.hide(show(value))
     if isinstance(value, Fold):  # an aggregate such as sw.mean("temp"), or several of them
-        return setting_text(name, value.parts, secrets, depth) if value.parts else f"sw.{value.name or 'Fold'}"
+        of = f"({setting_text(name, value.of, secrets, depth)})" if value.of else ""
+        return setting_text(name, value.parts, secrets, depth) if value.parts else f"sw.{value.name or 'Fold'}{of}"
     if (expression := expression_of(value)) is not None:  # such as sw.col("temp") > 30
         # Its constants may be secrets, or values of items. If `names_of` finds that it only picks fields, it has none.
         may_show_constants = depth > 0 and not any(map(is_secret_name, expression.fields))

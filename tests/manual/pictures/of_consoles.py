@@ -4,7 +4,7 @@ import json
 import secrets
 
 from tests.browser.cells import live, open_tab
-from tests.browser.console.test_data import CELL
+from tests.browser.drawer.test_data import CELL
 from tests.browser.test_single_widgets import wall_display
 from tests.manual.pictures.saving import open_notebook, run, save
 

@@ -27,8 +27,9 @@ class Night:
                 before = self.kinds.get(kind, RefusalStatus(kind=kind, place="shop.py:3", count=0))
                 examples = (RefusedItem(at=now, item="<b>", error=kind), *before.examples)[:5]
                 self.kinds[kind] = before.model_copy(update={"count": before.count + rate, "examples": examples})
-            errors = sum(each.count for each in self.kinds.values())
-            nodes = [each.model_copy(update={"errors": errors * (each.name == "parse")}) for each in self.first.nodes]
+            # Those of the sink go on, so that a frame is sent each second.
+            errors = {"rows": 0, "parse": sum(each.count for each in self.kinds.values()), "out": self.second}
+            nodes = [each.model_copy(update={"errors": errors[each.name]}) for each in self.first.nodes]
             self.tell_kinds()
             later = {"taken_at": now, "uptime": self.first.uptime + self.second, "nodes": tuple(nodes)}
             self.page.show(self.first.model_copy(update=later))
