@@ -9,6 +9,7 @@ from streamweave_lab.status.incidents.incident import Edit
 from streamweave_lab.status.signals.figures import Finding
 from tests.browser.axe import findings
 from tests.browser.console.test_any_status import START, seen
+from tests.browser.console.test_signals import leaking
 from tests.browser.test_lab_extension import EXECUTE, TOAST
 from tests.jupyter.incidents import MUTE, incident
 
@@ -94,7 +95,8 @@ def test_the_worst_incident_takes_two_lines_and_the_rest_unfolds_by_key(page):
     ],
 )
 def test_the_button_of_an_incident_leads_to_its_evidence(page, cause, node, tab, choice):
-    page.open(having(incident(cause, node, "something is wrong", began=START)))
+    wrong = incident(cause, node, "something is wrong", began=START)
+    page.open(seen(incidents=(wrong,), checkpoint=leaking(5).checkpoint))
     page.find("[data-do=show-incident]").click()
     expect(page.find(".sw-tabrow [aria-selected=true]")).to_contain_text(tab)
     expect(page.find(".sw-switch [aria-checked=true]:visible", has_text=choice)).to_be_visible()

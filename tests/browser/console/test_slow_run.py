@@ -52,6 +52,7 @@ def test_with_default_edges_the_tile_and_the_drawing_name_the_slow_node_and_a_dr
     assert console.locator(".sw-warning[data-trouble]:visible").count() == 0
     console.locator("button[data-do='drain-now']").click()
     console.locator(".sw-matter", has_text="nothing dropped").wait_for()
+    open_tab(console, "Graph")
     expect(console.locator(MARKED)).to_have_count(0)
     assert book.problems == []
     book.shut_down()

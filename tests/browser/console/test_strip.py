@@ -44,7 +44,8 @@ def test_no_text_of_a_crowded_strip_is_cut_off_at_any_width(page):
     expect(page.find("[data-do=why-late]")).to_be_visible()
     assert page.find(".sw-strip [role=link]").all_inner_texts() == [name, name, "count", "count"]
     page.find("[data-do=more-incidents]").click()
-    assert page.find(".sw-strip").evaluate(CLIPPED) == []
+    for part in (".sw-header", ".sw-tiles", ".sw-incidents"):
+        assert page.find(part).evaluate(CLIPPED) == []
 
 
 def test_an_input_without_a_total_shows_only_what_waits(page):

@@ -53,12 +53,13 @@ export function frontierTile(store: Store, selection: Selection): Part {
     setVisible(why, Boolean(standstill));
     setAttribute(why, "title", standstill?.sentence);
     setAttribute(element, "data-found", isOld || (standstill && isAlarming(summary, standstill.source)));
-    spark.show(oldestAge);
     const [age, ageInFull] = ageOf(store);
+    setVisible(spark.element, age !== "");
+    if (age) spark.show(oldestAge);
     const lag = lagText(store, frontier, newest);
     const notes = [age || (standstill ? "" : lag), heldBy(store)].filter(Boolean);
     const complete = Number.isNaN(frontier) ? "" : `Complete up to ${eventTime(frontier)}; ${lag}.`;
-    set(time, day, joined(notes, " · "), `${standstill?.sentence ?? complete} ${ageInFull}`.trim());
+    set(time, day, joined(notes, age ? " · " : "\n"), `${standstill?.sentence ?? complete} ${ageInFull}`.trim());
   };
   return { element, update };
 }
