@@ -119,6 +119,18 @@ def switch_to(console: Locator, choice: str) -> None:
     console.evaluate(DRAWN)
 
 
+def go_back_to(console: Locator, wall: float) -> None:
+    """Walk back along the timeline to the moment of this wall time, which is one of the last minute."""
+    track = console.locator(".sw-timeline-track")
+    time_of_day = track.evaluate("(_, wall) => new Date(1000 * wall).toTimeString().slice(0, 8)", wall)
+    for _ in range(60):
+        track.press("ArrowLeft")
+        track.evaluate(DRAWN)
+        if (track.get_attribute("aria-valuetext") or "").endswith(time_of_day):
+            return
+    raise AssertionError(f"the timeline has no moment at {time_of_day}")
+
+
 def choose(console: Locator, verb: str) -> None:
     """Choose a verb in the menu More."""
     console.locator("button[data-do='more']").click()

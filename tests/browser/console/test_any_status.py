@@ -198,7 +198,7 @@ def test_long_names_and_errors_leave_the_console_in_its_width(page: BarePage) ->
     for width in (480, 900, 1600):
         page.page.set_viewport_size({"width": width, "height": 1400})
         page.open(status)
-        page.tab("Events").locator("tbody th").click()
+        page.tab("All events").locator("tbody th").click()
         assert page.text(".sw-events .sw-message").endswith(error), "a click shows all of it"
         assert page.text("h2") == status.graph
         assert page.find("*").evaluate_all(TOO_WIDE) == [], width
@@ -217,7 +217,7 @@ def test_refused_items_are_counted_in_the_events_as_in_the_tables(page: BarePage
         error="ValueError('no')",
     )
     page.open(seen(refused=1, events=(refused,)))
-    cells = page.tab("Events").locator("tbody td")
+    cells = page.tab("All events").locator("tbody td")
     assert cells.all_inner_texts()[-2] == "1"
     page.show(seen(6.0, refused=30, events=(refused,)))
     assert cells.all_inner_texts()[-3:] == ["count", "30", "ValueError('no')"]
@@ -252,7 +252,7 @@ def test_charts_are_drawn_whatever_the_event_times_are(page: BarePage, newest: f
     page.open(seen(times=(newest, newest)))
     for second in range(1, 4):
         page.show(seen(5.0 + second, 100 + 50 * second, times=(newest, newest)))
-    page.tab("Charts")
+    page.tab("History")
     for second in range(4, 7):
         page.show(seen(5.0 + second, 100 + 50 * second, times=(newest, newest)))
     assert drawn(page, "Event time") == 7
@@ -262,7 +262,7 @@ def test_charts_are_drawn_whatever_the_event_times_are(page: BarePage, newest: f
 def test_a_chart_goes_on_when_a_date_is_followed_by_nanoseconds(page: BarePage) -> None:
     page.open(seen(times=(START, START)))
     page.show(seen(6.0, 150, times=(START, START)))
-    page.tab("Charts")
+    page.tab("History")
     for second in range(2, 6):
         page.show(seen(5.0 + second, 100 + 50 * second, times=(START * 1e9, START * 1e9)))
     assert drawn(page, "Event time") == 6
@@ -272,7 +272,7 @@ def test_a_chart_goes_on_when_a_date_is_followed_by_nanoseconds(page: BarePage) 
 def test_a_chart_never_runs_backwards_when_the_wall_clock_is_set_back(page: BarePage) -> None:
     page.open(seen(5.0))
     page.show(seen(6.0, 150))
-    page.tab("Charts")
+    page.tab("History")
     for second in range(2, 6):
         page.show(seen(5.0 + second, 100 + 50 * second, taken_at=START - 3600 + second))
     span = page.find(".sw-plot").first.get_attribute("aria-label") or ""

@@ -25,9 +25,9 @@ SHORTCUTS = [
 PRESSING = ["Enter", "Shift+Enter", "Control+Enter", "Alt+Enter", "Space"]
 """The same, but a button is pressed by them."""
 PLACES = [
-    *(".sw-node", ".sw-tile", ".sw-switch button", "[data-tab='Nodes']", ".sw-nodes td", ".sw-nodes thead button"),
+    *(".sw-node", ".sw-tile", ".sw-switch button", ".sw-nodes td", ".sw-nodes thead button"),
     *(".sw-opener", ".sw-nodes [type=search]"),
-    *(".sw-when input", "[data-tab='History']", ".sw-charts .sw-plot"),
+    *(".sw-timeline-track", "[data-tab='History']", ".sw-charts .sw-plot"),
 ]
 """Where a user clicks before the keys are pressed."""
 

@@ -13,6 +13,7 @@ from streamweave_lab.status.document import CheckpointStatus
 from streamweave_lab.status.signals.figures import CheckpointRecord, Limit, ProcessStatus
 from streamweave_lab.testing.loop import run_virtual
 from tests.browser.axe import findings
+from tests.browser.cells import go_back_to
 from tests.browser.console.test_any_status import START, drawn, seen
 from tests.browser.console.test_small_screen import changed
 from tests.jupyter.incidents import incident
@@ -79,20 +80,22 @@ def leaking(second):
     return changed(status, "count", state_keys=second, state_bytes=used // 2, state_growth=1e8, data_age=3600 * second)
 
 
-def test_incidents_mark_their_node_and_lead_to_its_state_and_the_slider_shows_the_time_before_them(page):
+def test_incidents_mark_their_node_and_lead_to_its_state_and_the_timeline_shows_the_time_before_them(page):
     page.open(leaking(1))
     for second in range(2, 6):
         page.show(leaking(second))
     assert page.text(".sw-pill") == "Ready, 2 incidents"
     assert page.text("[data-tile=Memory][data-found]").strip() == "Memory\n500\nMB of 2 GB\nfull in about 6 h"
-    assert page.text("[data-tile='Data age'][data-found]").strip() == "Data age\n5\nh\nat count"
-    assert page.text("td[data-trouble]").strip() == "5 keys · 250 MB ↗"
+    assert page.text("[data-tile=Frontier][data-found] .sw-note").startswith("5 h old")
     expect(page.find(".sw-node[data-trouble] .sw-kind")).to_have_text("250 MB, grows")
-    page.find(".sw-when input").fill("3")
+    cells = page.tab("State").locator("tr:has(td[data-trouble]) td")
+    expect(cells).to_contain_text(["250 MB", "5 keys", "↗ 100 MB/h"])
+    go_back_to(page.find(".sw-strip"), START + 3)
     assert page.tab("Checkpoints").locator("tbody td:nth-child(2)").all_inner_texts() == ["3", "2", "1"]
     assert (page.text(".sw-pill"), page.text("[data-tile=Memory] .sw-big")) == ("Ready", "300")
-    page.tab("Charts").locator("[aria-label^=Memory][data-points]").wait_for()
-    assert drawn(page, "Memory") == drawn(page, "Data age") == 3
+    page.tab("History").locator("[aria-label^=Memory][data-points]").wait_for()
+    assert drawn(page, "Event time") == 3
+    assert drawn(page, "Memory") == drawn(page, "Data age") == 4, "they keep the span of the timeline"
     page.find("[data-do=live]").click()
     page.find("button", has_text="Show its state").click()
     expect(page.find(".sw-drawer [aria-selected=true]")).to_have_text("State")

@@ -1,4 +1,4 @@
-"""The tabs, the slider and the colours of the console, in a page without Jupyter."""
+"""The tabs, the timeline and the colours of the console, in a page without Jupyter."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 import streamweave_lab as sw
 from streamweave_lab.status.document import EventStatus
 from tests.browser.bare import BarePage
+from tests.browser.cells import go_back_to
 from tests.browser.console.test_any_status import START, drawn, seen
 from tests.jupyter.runs import finished
 
@@ -49,7 +50,7 @@ def test_arrow_keys_open_the_tabs_and_only_the_open_one_is_updated(page: BarePag
 
 
 @pytest.mark.parametrize("reloaded", [False, True])
-def test_the_slider_shows_rates_state_events_and_charts_as_they_were(page: BarePage, reloaded: bool) -> None:
+def test_the_timeline_shows_rates_state_events_and_charts_as_they_were(page: BarePage, reloaded: bool) -> None:
     started = EventStatus(at=START, event="run.started", level="info", message="started")
     events = (EventStatus(at=START + 6, event="run.paused", level="info", message="paused"), started)
     page.open(seen(1.0, 10, events=(started,)))
@@ -59,13 +60,15 @@ def test_the_slider_shows_rates_state_events_and_charts_as_they_were(page: BareP
     page.show(paused)
     if reloaded:
         page.reload(paused)
-    page.find(".sw-when input").fill("3")
+    go_back_to(page.find(".sw-strip"), START + 3)
     page.show(seen(7.0, 251, state="paused", ready=False, events=events))
     assert [page.text(part) for part in (".sw-pill", ".sw-big", ".sw-tile .sw-note")] == ["Ready", "50", "90 items in"]
     assert page.text("[data-do='pause']") == "Resume", "buttons act on the present"
-    page.tab("Charts")
-    assert drawn(page, "Items") == 2
-    rows = page.tab("Events").locator("tbody tr")
+    charts = page.tab("History")
+    charts.get_by_label("Nodes to draw").fill("tick")
+    expect(charts.locator(".sw-plot").last).to_have_attribute("data-points", "2")
+    assert drawn(page, "Items a second") == 6, "the charts of the whole run keep the span of the timeline"
+    rows = page.tab("All events").locator("tbody tr")
     expect(rows).to_contain_text(["run.started"])
     assert rows.count() == 1
     page.find("[data-do='live']").click()
@@ -77,8 +80,8 @@ def test_a_zoomed_chart_stays_until_it_is_told_to_follow(page: BarePage) -> None
     page.open(seen(1.0))
     for second in range(2, 30, 9):
         page.show(seen(second, 100 * second))
-    charts = page.tab("Charts")
-    charts.get_by_label("Filter Charts").fill("tick")
+    charts = page.tab("History").locator(".sw-charts > div").last
+    charts.get_by_label("Nodes to draw").fill("tick")
     expect(charts.locator(".sw-key:visible")).to_have_text(["ticks100"])
     plot, follow = charts.locator(".u-over"), charts.get_by_role("button", name="Follow")
     plot.drag_to(plot, source_position={"x": 200, "y": 50}, target_position={"x": 500, "y": 50})

@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 
 import streamweave_lab as sw
 from tests.browser.axe import findings
-from tests.browser.cells import MODES, PIXELS, switch_to
+from tests.browser.cells import MODES, PIXELS, go_back_to, switch_to
 from tests.browser.drawing.reading import read
 from tests.graph.drawing import samples
 from tests.jupyter.incidents import incident
@@ -130,6 +130,16 @@ def test_a_view_that_the_user_has_moved_stays_until_a_link_is_followed(page):
     expect(root_of(page)).not_to_be_in_viewport()
     page.find(".sw-incident").get_by_role("link", name=status.nodes[-1].name).first.click()
     expect(root_of(page)).to_be_in_viewport()
+
+
+def test_a_moment_of_the_past_is_shown_at_the_root_of_its_incident(page):
+    status = samples.plant().run_to_end().status()
+    drawing = shown(page, in_trouble(status, None, 0), 450, height=768)
+    drawing.locator(".sw-node").first.press("Shift+ArrowDown")
+    for second in range(1, 6):
+        page.show(in_trouble(status, status.nodes[-1].name if second < 4 else None, second))
+    go_back_to(page.find(".sw-strip"), status.taken_at + 2)
+    expect(root_of(page)).to_be_in_viewport(ratio=0.99)
 
 
 def test_fit_shows_all_of_a_high_graph_and_then_its_window_again(page):
