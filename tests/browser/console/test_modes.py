@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 import streamweave_lab as sw
+from streamweave_lab.status.outside import Delivery, ServerStatus
 from tests.browser.axe import findings
 from tests.browser.cells import MODES, switch_to
 from tests.browser.console.test_any_status import START, seen
@@ -119,3 +120,20 @@ def test_an_incident_leads_to_its_mode_and_a_link_opens_the_drawer_from_any_tab(
     page.find(".sw-incident button", has_text="Show").click()
     expect(page.find("[data-choice=Backpressure]")).to_be_checked()
     expect(page.find(".sw-nodes tr[aria-current] th")).to_contain_text("count")
+
+
+def test_a_source_has_its_server_its_backlog_and_its_guarantee_in_its_row(page):
+    away = seen(incidents=(incident("server away", "ticks", "ticks cannot reach its server"),))
+    delivery = Delivery("best effort", "at least once", why="the run has no store")
+    page.open(changed(away, "ticks", server=ServerStatus("<b>kafka</b>:9092", False), delivery=delivery, backlog=1200))
+    assert page.text("[data-tab=Nodes] .sw-badge") == "1"
+    for mode, title, said in [
+        ("Throughput", "Server", "away"),
+        ("Progress", "Backlog", "1,200"),
+        ("State", "Guarantee", "best effort"),
+    ]:
+        page.tab(mode)
+        assert row(page, "ticks")[title] == said
+    page.find("[data-do=open-rows]").click()
+    told = "<b>kafka</b>:9092: away · 1,200 items outside · best effort, because the run has no store"
+    assert page.text("tr[data-under] td", has_text="kafka") == told

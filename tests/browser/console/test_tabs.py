@@ -9,7 +9,7 @@ import streamweave_lab as sw
 from streamweave_lab.status.document import EventStatus
 from tests.browser.bare import BarePage
 from tests.browser.cells import go_back_to
-from tests.browser.console.test_any_status import START, drawn, seen
+from tests.browser.console.test_any_status import START, seen
 from tests.jupyter.runs import finished
 
 pytestmark = pytest.mark.browser
@@ -67,7 +67,7 @@ def test_the_timeline_shows_rates_state_events_and_charts_as_they_were(page: Bar
     charts = page.tab("History")
     charts.get_by_label("Nodes to draw").fill("tick")
     expect(charts.locator(".sw-plot").last).to_have_attribute("data-points", "2")
-    assert drawn(page, "Items a second") == 6, "the charts of the whole run keep the span of the timeline"
+    expect(charts.locator(".sw-plot").first).to_have_attribute("data-points", "6")  # it keeps the span of the timeline
     rows = page.tab("All events").locator("tbody tr")
     expect(rows).to_contain_text(["run.started"])
     assert rows.count() == 1
