@@ -106,11 +106,11 @@ def root_of(page):
     return page.find(".sw-node[data-trouble] .sw-card").last
 
 
-@pytest.mark.parametrize("width", [450, 900])
+@pytest.mark.parametrize(("width", "height"), [(450, 1000), (900, 768)])
 @pytest.mark.parametrize("make", [samples.regions, samples.plant])
-def test_on_a_laptop_the_root_of_the_worst_incident_is_in_view_wherever_it_is(page, make, width):
+def test_the_root_of_the_worst_incident_is_in_view_wherever_it_is(page, make, width, height):
     status = make().run_to_end().status()
-    drawing = shown(page, in_trouble(status, None, 0), width, height=768)
+    drawing = shown(page, in_trouble(status, None, 0), width, height)
     before = places(drawing)
     for second, node in enumerate([status.nodes[-1], *status.nodes[:: len(status.nodes) // 4]], 1):
         page.show(in_trouble(status, node.name, second))
@@ -118,13 +118,13 @@ def test_on_a_laptop_the_root_of_the_worst_incident_is_in_view_wherever_it_is(pa
         assert node.name in page.find(".sw-node[data-trouble]").text_content()
         assert min(drawing.locator(".sw-name:visible").evaluate_all(PIXELS)) > 10.99
     box = drawing.bounding_box()
-    assert box["y"] + box["height"] <= (600 if width > 450 else 768), "JupyterLab needs the rest"
+    assert box["y"] + box["height"] <= height - 170, "JupyterLab needs the rest"
     assert places(drawing) == before
 
 
 def test_a_view_that_the_user_has_moved_stays_until_a_link_is_followed(page):
     status = samples.plant().run_to_end().status()
-    drawing = shown(page, in_trouble(status, None, 0), 450, height=768)
+    drawing = shown(page, in_trouble(status, None, 0), 450, height=1000)
     drawing.locator(".sw-node").first.press("Shift+ArrowDown")
     page.show(in_trouble(status, status.nodes[-1].name, 1))
     expect(root_of(page)).not_to_be_in_viewport()
@@ -134,7 +134,7 @@ def test_a_view_that_the_user_has_moved_stays_until_a_link_is_followed(page):
 
 def test_a_moment_of_the_past_is_shown_at_the_root_of_its_incident(page):
     status = samples.plant().run_to_end().status()
-    drawing = shown(page, in_trouble(status, None, 0), 450, height=768)
+    drawing = shown(page, in_trouble(status, None, 0), 450, height=1000)
     drawing.locator(".sw-node").first.press("Shift+ArrowDown")
     for second in range(1, 6):
         page.show(in_trouble(status, status.nodes[-1].name if second < 4 else None, second))

@@ -115,7 +115,8 @@ export function cardFigure(setting: Setting, index: number): CardFigure {
       const ranks = reading ? nodes.map((each) => reading.rank(store, each)) : [];
       // A folded card has the figure of the node that it names.
       const subject = notables ? node : (holder ?? nodes[largest(ranks)]);
-      const notable = subject === undefined ? editedNodes()[0] : named(subject) + others;
+      const isNamed = notables > 0 || (subject !== undefined && named(subject) !== name);
+      const notable = isNamed ? named(subject) + others : editedNodes()[0];
       const inside = group ? (notable ?? contents) : "";
       const matches = group || reading ? "" : matchText(store, node);
       const [said, detail] =
