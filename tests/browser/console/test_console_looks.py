@@ -116,7 +116,7 @@ def test_what_items_and_errors_say_is_never_markup(lab: Lab) -> None:
     book = lab.open([hostile])
     book.run(0)
     console = live(book)
-    events = open_tab(console, "Events")
+    events = open_tab(console, "All events")
     events.get_by_text("ValueError('<img src=x onerror=boom()>')", exact=True).click(timeout=120_000)
     events.locator(".sw-message").wait_for()
     assert console.locator("img").count() == 0
@@ -129,7 +129,7 @@ def test_refused_items_are_all_counted_in_the_events_and_push_out_no_other(lab: 
     book = lab.open([REFUSING, "print(run.status().node('parse').errors)"])
     book.run(0)
     book.run(1)
-    events = open_tab(book.cell(0), "Events")
+    events = open_tab(book.cell(0), "All events")
     times = events.locator("tr", has_text="node.item_refused").locator(".sw-number")
     assert number_of(times.inner_text()) == int(book.text(1)) > 100
     assert events.get_by_text("run.started").is_visible()
