@@ -71,7 +71,7 @@ def test_the_copied_code_continues_a_failed_run_twice_and_the_views_keep_their_p
     expect(failure).to_be_hidden()
     for view in (chart, table):
         expect(view).to_contain_text("48 rows")
-    console.get_by_role("tab", name="Charts").click()
+    console.get_by_role("tab", name="History").click()
     book.screenshot("failure-continued", of=book.cell(2))
     count = 'print([row["n"] for row in sales["out"].items], [each.item["n"] for each in sales["set_aside"].items])'
     assert book.text(book.add(count)) == f"{[n for n in range(50) if n not in (30, 40)]} [30, 40]"

@@ -79,7 +79,11 @@ def test_an_offer_holds_still_under_the_mouse_and_a_press_sends_what_it_shows(pa
     expect(take).to_have_text("Raise concurrency to 16")
     take.dblclick()
     asked = page.page.evaluate("asked")
-    assert (asked["do"], asked["tuning"], asked["id"][-2:]) == ("advice-apply", ROW["tuning"], "-1")
+    assert (asked["do"], asked["tuning"], asked["id"][-2:]) == (
+        "advice-apply",
+        ROW["tuning"],
+        "-2",
+    )  # 1 is the timeline
     page.tell({"answer": asked["id"], "stage": "refused", "reason": "the run is paused"})
     expect(page.find(".sw-advice [role=alert]")).to_have_text("Nothing was changed: the run is paused.")
 

@@ -23,6 +23,7 @@ def test_words_can_be_read_in_every_theme(lab: Lab) -> None:
     book = lab.open([STEADY])
     book.run(0)
     console = live(book)
+    open_tab(console, "Nodes")
     for theme in ("dark", "contrast", "light"):
         book.theme(theme)
         book.screenshot(f"console-{theme}", of=console)
@@ -65,9 +66,9 @@ def test_a_node_is_chosen_by_key_and_found_in_the_tables(lab: Lab) -> None:
     node.focus()
     node.press("Enter")
     console.locator(".sw-node[aria-pressed='true']").wait_for()
-    assert open_tab(console, "Ports").locator("tr[aria-current]").all_inner_texts()[0].startswith("double")
-    assert open_tab(console, "Progress").locator("tr[aria-current] th").all_inner_texts() == ["double"]
-    assert open_tab(console, "Backpressure").locator("tr[aria-current]").count() == 2
+    for mode in ("Throughput", "Progress", "Backpressure"):
+        expect(open_tab(console, mode).locator("tr[aria-current] th")).to_have_text(["double Map"])
+    open_tab(console, "Graph")
     node.press("Enter")
     console.locator(".sw-node[aria-pressed='true']").wait_for(state="detached")
     book.shut_down()

@@ -86,7 +86,7 @@ def test_the_timeline_stays_under_the_pointer_while_it_is_dragged_to_a_moment_wi
     box = track.bounding_box()
     mouse.move(box["x"] + 0.9 * box["width"], box["y"] + 10)
     mouse.down()
-    mouse.move(box["x"] + 1, box["y"] + 10, steps=5)
+    mouse.move(box["x"] + 0.2 * box["width"], box["y"] + 10, steps=5)
     expect(page.find(".sw-pill")).to_have_text("Not ready")
     assert track.bounding_box()["y"] == box["y"]
     mouse.up()
