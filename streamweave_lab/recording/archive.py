@@ -67,5 +67,5 @@ class RunArchive(RecordArchive):
         # The last minutes are worth showing alone.
         with self._lock, suppress(Exception), closing(self.stored or self.in_memory.storage) as storage:
             runs = read_from_storage(storage, self._record.graph).runs
-        own = next((each.continued_by(recent) for each in runs if each.end.number == recent.end.number), recent)
+        own = next((each._continued_by(recent) for each in runs if each.end.number == recent.end.number), recent)
         return replace(self._record, runs=(*(each for each in runs if each.end.number < own.end.number), own))

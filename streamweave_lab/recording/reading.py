@@ -94,19 +94,19 @@ class RecordedRun:
         """Return the Status at `times[index]` without its events; None if this release cannot read it."""
         return self._moments[index].value(Status)
 
-    def mentions(self, index: int, word: str) -> bool:
+    def _mentions(self, index: int, word: str) -> bool:
         """Return whether a word of letters and digits stands anywhere in the moment at `times[index]`."""
         return word.encode(errors="replace") in self._moments[index].text()
 
-    def status_at(self, index: int) -> Status | None:
+    def _status_at(self, index: int) -> Status | None:
         """Return the Status at `times[index]` with its events and checkpoints; None if it cannot be read."""
         return next(map(self._with_checkpoints, self._with_events([index])), None)
 
-    def points(self) -> list[Point]:
+    def _points(self) -> list[Point]:
         """Return its main figures over time, oldest first. A release before 0.6 has recorded none."""
         return sorted(points_in(self._entries))
 
-    def continued_by(self, recent: RecordedRun) -> RecordedRun:
+    def _continued_by(self, recent: RecordedRun) -> RecordedRun:
         """Return it with the entries of the same run that are newer than its last moment."""
         last = self._moments[-1].at if self._moments else -inf
         newer = (entry for entry in recent._entries if entry.at > last)

@@ -45,7 +45,7 @@ def timeline_of(record: Record) -> Timeline:
     moments = sum(len(run.times) for run in runs) or 1
     points: list[Point] = []
     for run in runs:
-        own = run.points() or _derived(run, _DERIVED_POINTS * len(run.times) // moments)
+        own = run._points() or _derived(run, _DERIVED_POINTS * len(run.times) // moments)
         recent = (each for each in own if each.at > since)
         points += merged(recent, lambda point: next(width for age, width in _WIDTHS if now - point.at <= age))
     edits = [each for run in runs for each in run.events if each.at > since and change_of(each) is not None]
@@ -65,7 +65,7 @@ def moment_in(record: Record, at: float, incident: str | None = None) -> PastRun
     later = [(run, index) for run, index, time in places if time >= at] if incident else []
     nearest = ((run, index) for run, index, _ in sorted(places, key=lambda place: abs(place[2] - at)))
     for run, index in (*_showing(incident or "", later), *nearest):
-        if last := run.status_at(index):
+        if last := run._status_at(index):
             count = min(max(_FEWEST_BEFORE, _NODES_BEFORE // max(1, len(last.nodes))), _MOST_BEFORE)
             before = filter(None, map(run.moment, range(max(0, index - count), index)))
             return PastRun(run.end, last, tuple(each for each in before if each.uptime < last.uptime))
@@ -76,10 +76,10 @@ def _showing(incident: str, places: list[tuple[RecordedRun, int]]) -> list[tuple
     """Return the first of these moments that has the incident as the last one has it; nothing if none has it."""
 
     def form_at(run: RecordedRun, index: int) -> object:
-        status = run.moment(index)
-        found = (each for each in (status.incidents if status else ()) if each.id == incident)
+        incidents = status.incidents if (status := run.moment(index)) else ()
+        found = (each for each in incidents if each.id == incident)
         return next(((each.cause, each.node, each.severity) for each in found), None)
 
-    mentions = [place for place in places if place[0].mentions(place[1], incident)]  # far quicker than decoding
+    mentions = [place for place in places if place[0]._mentions(place[1], incident)]  # far quicker than decoding
     final = next(filter(None, (form_at(*place) for place in reversed(mentions))), None)
     return [next(place for place in mentions if form_at(*place) == final)] if final else []

@@ -11,10 +11,12 @@ from __future__ import annotations
 
 import base64
 import json
+from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.jupyter import assets, frames
 from streamweave_lab.jupyter.feed import Feed
+from streamweave_lab.jupyter.panels.timeline import TimelineService
 from tests.browser.cells import DRAWN, open_tab
 from tests.browser.notebook import TAKES_SCREENSHOTS
 
@@ -25,6 +27,7 @@ if TYPE_CHECKING:
     from playwright.sync_api import ConsoleMessage, Error, Locator, Page
 
     from streamweave_lab import Status
+    from streamweave_lab.jupyter.opened_record import OpenedRecord
 
 _OPEN = """async ({ module, style, topology, present, history }) => {
     const sheet = document.createElement("style");
@@ -33,10 +36,15 @@ _OPEN = """async ({ module, style, topology, present, history }) => {
     document.body.replaceChildren(sheet, place);
     const bytes = (text) => new DataView(Uint8Array.from(atob(text), (c) => c.charCodeAt(0)).buffer);
     const listeners = {};
+    globalThis.questions = [];
     const traits = { topology, present, history: bytes(history) };
     const model = {
         get: (name) => traits[name], off: () => {},
-        send: (message) => { globalThis.asked = message; if (message.do === "see") globalThis.chosen = message.nodes; },
+        send(message) {
+            if (["timeline", "moment"].includes(message.do)) return questions.push(message);
+            globalThis.asked = message;
+            if (message.do === "see") globalThis.chosen = message.nodes;
+        },
         on: (event, listener) => { listeners[event] = listener; },
     };
     const widget = (await import(`data:text/javascript;base64,${module}`)).default();
@@ -71,6 +79,24 @@ class BarePage:
         """Show the console of this run, as a page that begins to look gets it."""
         self._feed, self._now = Feed(), 0.0
         self.reload(status)
+
+    def open_record(self, record: OpenedRecord) -> None:
+        """Show the console of a record. `answer` plays the kernel that reads it."""
+        self._feed, self._now = record._feed, 0.0
+        self._answers: SimpleQueue[Any] = SimpleQueue()
+        self._record = TimelineService(record, None, lambda *both: self._answers.put(both), record.status)
+        self.reload(record.status())
+        self.answer()
+
+    def answer(self) -> int:
+        """Answer the page's questions about the past until it has no more, and return how many there were."""
+        count = 0
+        while questions := self.page.evaluate("() => questions.splice(0)"):
+            for question in questions:
+                self._record.handle(question)
+                self.tell(*self._answers.get(timeout=120))
+            count += len(questions)
+        return count
 
     def reload(self, status: Status) -> None:
         """Make the console again, from what the kernel has kept."""

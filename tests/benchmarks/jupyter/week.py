@@ -1,8 +1,8 @@
 """Record a week with ten incidents in virtual time, and measure its size and how soon its console opens.
 
-`python -m tests.benchmarks.jupyter.week FOLDER` records into that store, unless it has a record already. That takes some
-minutes. `sw.open_record(FOLDER)` then shows the week. The run, its judge, its recorder and the thinning are the real
-ones. Only their threads are left out, which would not follow a virtual clock.
+`python -m tests.benchmarks.jupyter.week FOLDER` records into that store, unless it has a record already. That takes a
+quarter of an hour. `sw.open_record(FOLDER)` then shows the week. The run, its judge, its recorder and the thinning are
+the real ones. Only their threads are left out, which would not follow a virtual clock.
 """
 
 from __future__ import annotations
@@ -11,26 +11,20 @@ import asyncio
 import math
 import sys
 import time
-from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
-from unittest.mock import patch
 
 import streamweave_lab as sw
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.events.recording import RECORD_BYTES
 from streamweave_lab.jupyter.console import Console
-from streamweave_lab.recording.entries import HEARTBEAT, Entry
 from streamweave_lab.recording.recorder import BEHIND_SECONDS, Recorder
-from streamweave_lab.recording.segments import SegmentLog
-from streamweave_lab.status.run_end import RunEnd
 from tests.benchmarks.incidents.watching import DAY, HOUR, in_virtual_time, say
+from tests.recording.night import MONDAY, DirectWriter, without_thread
 
-MONDAY = 1_798_416_000.0
-"""2026-12-28 00:00 UTC."""
 TICK = BEHIND_SECONDS
 
 
@@ -141,26 +135,8 @@ def payments(*, has_bug: bool) -> sw.Graph:
     )
 
 
-class DirectWriter:
-    """Stands in for a Writer, and writes in the caller's thread."""
-
-    max_bytes = RECORD_BYTES
-
-    def __init__(self, store: sw.FolderStore) -> None:
-        self.log = SegmentLog(store.record_shelf(), "payments", self.max_bytes)
-
-    def add(self, entries: Sequence[Entry], heartbeat: RunEnd) -> None:
-        self.log.add(
-            [*entries, Entry.of(HEARTBEAT, heartbeat.heard_at or 0.0, vars(heartbeat) | {"number": self.log.run})]
-        )
-        self.log.make_room()
-
-    def close(self) -> None:
-        """Nothing is open."""
-
-
 async def _one_run(store: sw.FolderStore, until: float, *, has_bug: bool) -> None:
-    writer = DirectWriter(store)
+    writer = DirectWriter(store.record_shelf(), "payments", RECORD_BYTES)
     graph = payments(has_bug=has_bug)
     run: Any = graph.start(store=store, checkpoint_every=HOUR, resume=writer.log.run > 1, record=False)
     trends, recorder = run.execution.trends, Recorder(run.status)
@@ -198,7 +174,7 @@ def record(folder: Path, seconds: float = 7 * DAY - HOUR) -> None:
             if until >= seconds:
                 return
 
-    with patch.object(Recorder, "_sample_until_over", lambda _: iter(())):
+    with without_thread():
         in_virtual_time(main, begins=MONDAY, tick=TICK)
 
 
@@ -215,7 +191,7 @@ def report(folder: Path) -> None:
     say(
         f"{size / 1e6:.1f} MB of {RECORD_BYTES / 1e6:.0f} MB, opened with its timeline in {seconds:.2f} s",
         f"{len(timeline.points)} points from {timeline.points[0].at - MONDAY:.0f} s on, {len(timeline.edits)} edits",
-        f"the peak of {peak.peak_rate:.0f} items a second is {peak.peak_at - MONDAY - PEAK_AT:.0f} s after the planted one",
+        f"the peak of {peak.peak_rate:.0f} a second is {peak.peak_at - MONDAY - PEAK_AT:.0f} s after the planted one",
     )
     for incident in reversed(opened.kept_incidents):
         began = time.perf_counter()

@@ -59,7 +59,7 @@ function ofIncident(incident: Incident, store: Store): Happening {
 
 function ofEdit({ at, event, message, change = "", asked }: RunEvent): Happening {
   const isCode = event === "run.changed";
-  const sentence = isCode ? capital(message) : change.replaceAll(" -> ", " → ");
+  const sentence = isCode ? capital(message) : change;
   const label = isCode ? "code" : "setting";
   return instant("edit", at, at, label, change, asked ? `${sentence}, ${asked}` : sentence);
 }
