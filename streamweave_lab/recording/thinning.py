@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Sequence
-from itertools import pairwise
 from statistics import median_high
 
 from streamweave_lab.recording.entries import EVENT, MOMENT, PIN, POINT, Entry
@@ -14,6 +14,8 @@ _POINTS_IN_SEGMENT = 0.05
 _POINT_BYTES = 81
 _PINNED_SEGMENTS = 3
 """Pinned entries may take the room of so many segments. An incident that flaps for days would take more."""
+_RATE_SECONDS = 8.0
+"""A slow stream needs so long for a rate. An incident that is found has usually lasted longer."""
 _MERGED_WIDTH = 2.5
 """A merged point covers up to so many usual ones. So a long idle time does not swallow the busy time beside it."""
 
@@ -48,11 +50,15 @@ def thin_by_half(entries: Sequence[Entry], segment_bytes: int) -> list[Entry]:
 
 
 def _kept_for(entries: Sequence[Entry], times: Sequence[float]) -> set[int]:
-    """Return the indices of the events and moments at these times, and of the moment before each, for its rates."""
+    """Return the indices of the events and moments at these times, and of the moments that give each its rates."""
     wanted = set(times)
     kept = {i for i, entry in enumerate(entries) if entry.kind in (EVENT, MOMENT) and entry.at in wanted}
     moments = [i for i, entry in enumerate(entries) if entry.kind == MOMENT]
-    return kept | {before for before, i in pairwise(moments) if i in kept}
+    moment_times = [entries[i].at for i in moments]
+    for place in [place for place, i in enumerate(moments) if place and i in kept]:
+        earlier = bisect_right(moment_times, moment_times[place] - _RATE_SECONDS, hi=place) - 1
+        kept |= {moments[place - 1], moments[max(0, earlier)]}
+    return kept
 
 
 def _bytes_of(entries: Sequence[Entry], indices: set[int]) -> int:

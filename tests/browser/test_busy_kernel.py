@@ -75,7 +75,7 @@ def test_a_cell_that_blocks_is_told_of_and_named_afterwards(lab: Lab) -> None:
     wake.touch()
     book.wait(1, timeout=120)
     console.get_by_text("Resume", exact=True).wait_for(timeout=120_000)
-    open_tab(console, "Events").get_by_text("a cell blocked the event loop").first.wait_for(timeout=120_000)
+    open_tab(console, "All events").get_by_text("a cell blocked the event loop").first.wait_for(timeout=120_000)
     book.run(2)
     assert book.text(2) == "a cell True"
     assert book.problems == []

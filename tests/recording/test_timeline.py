@@ -124,7 +124,14 @@ def test_an_incident_that_flaps_all_the_time_cannot_stop_the_thinning():
     entries = [each for at in range(400) for each in (Entry(MOMENT, at, chance.randbytes(100)), Entry(PIN, at, b""))]
     for _ in range(8):
         entries = thin_by_half(entries, 1000)
-    assert 10 < sum(each.kind == MOMENT for each in entries) <= 32
+    assert 10 < sum(each.kind == MOMENT for each in entries) <= 34
+
+
+def test_a_pinned_moment_keeps_the_second_before_and_one_for_slow_streams():
+    entries = [Entry(PIN, 51, b""), *(Entry(MOMENT, at, b"x") for at in range(100))]
+    for _ in range(9):
+        entries = thin_by_half(entries, 1000)
+    assert [each.at for each in entries if each.kind == MOMENT] == [43, 50, 51, 99]
 
 
 def test_a_pinned_event_stays_in_a_flood_of_others():

@@ -312,6 +312,7 @@ export class Chart implements Part {
     });
     let taken = bbox.left; // up to here there is text already
     for (const [i, { x, right, text, kind, tone }] of placed.entries()) {
+      ctx.fillStyle = faded(this.ink, 0.6);
       if (kind === "incident")
         ctx.fillStyle = faded(colours[tone] ? style.getPropertyValue(colours[tone]) : this.ink, 0.14);
       ctx.fillRect(x, top, kind === "incident" ? Math.max(3 * scale, right - x) : scale, bbox.top + bbox.height - top);
@@ -320,6 +321,7 @@ export class Chart implements Part {
       const after = (placed[i + 1]?.x ?? ctx.canvas.width) - x - 2 * gap;
       const isAfter = after >= Math.min(before, ctx.measureText(text).width);
       const shown = fitted(ctx, text, isAfter ? after : before);
+      if (kind === "incident" && shown !== text) continue; // half a name says nothing, and hovering tells all
       const { width } = ctx.measureText(shown);
       ctx.fillText(shown, isAfter ? x + gap : x - gap - width, top);
       taken = isAfter ? x + gap + width : x;
@@ -373,7 +375,7 @@ export class Chart implements Part {
           ...axis,
           grid: { show: false },
           size: 22,
-          space: 80,
+          space: 95,
           incrs: SECONDS,
           values: (_, ticks) => ticks.map((at) => tickText(at, ticks)),
         },

@@ -36,13 +36,13 @@ def test_all_panels_show_the_run_and_nothing_goes_wrong(lab: Lab) -> None:
     book.run(0)
     console = live(book)
     headings = console.locator(".sw-tabrow [role=tab]:visible").evaluate_all("all => all.map(e => e.dataset.tab)")
-    assert headings == ["Nodes", "Ports", "Backpressure", "Progress", "Events", "Charts", "Settings"]
+    assert headings == ["Graph", "Nodes", "History", "Settings"]
     assert console.locator(".sw-node").count() == 3
     assert console.locator(".sw-edge").count() == 2
-    assert console.locator("section[aria-label='Nodes'] tbody tr:visible").count() == 3
+    assert open_tab(console, "Nodes").locator("tbody tr:visible").count() == 3
     wait_for_more(book, console, 50)
     assert open_tab(console, "Progress").locator(".sw-sentence").inner_text().startswith("Complete up to ")
-    assert "run.started" in open_tab(console, "Events").inner_text()
+    assert "run.started" in open_tab(console, "All events").inner_text()
     assert book.text(0) == "run of graph 'steady': 3 nodes, 2 edges"
     assert book.problems == []
     book.shut_down()
@@ -99,7 +99,7 @@ def test_a_console_that_nobody_has_seen_yet_keeps_its_history(lab: Lab) -> None:
     book.run(1)
     hidden.evaluate("style => style.remove()")
     book.show(0)
-    live(book).locator(".sw-when input:enabled").wait_for()
+    expect(live(book).locator(".sw-timeline .sw-stroke")).to_have_attribute("d", re.compile("L.*L"))
     book.shut_down()
 
 
@@ -231,13 +231,14 @@ def test_of_a_slow_map_the_console_names_that_node_and_no_other(lab: Lab) -> Non
     book.run(0)
     console = live(book)
     tile = console.locator("[data-tile=Bottleneck]")
-    tile.get_by_text("more of the event loop's time").wait_for(timeout=120_000)
-    assert tile.locator(".sw-big").inner_text() == "m"
+    expect(tile).to_have_attribute("title", re.compile("more of the event loop's time"))
+    assert tile.inner_text() == "bottleneck: m"
     open_tab(console, "Backpressure").get_by_text("m is the bottleneck").wait_for()
+    open_tab(console, "Graph")
     console.locator(".sw-node[data-tone='busy-high']").wait_for()
     assert console.locator(".sw-node[data-tone='busy-high'] .sw-name").all_text_contents() == ["m"]
     assert console.locator(".sw-node[data-marked] .sw-name").all_text_contents() == ["m"]
-    expect(console.locator(".sw-node .sw-word").last).to_contain_text("% busy")  # items flow: it is not idle
+    expect(console.locator(".sw-node").last).to_contain_text("% busy")  # items flow: it is not idle
     book.screenshot("console-slow", of=console)
     console.evaluate("element => { element.style.width = '700px'; }")
     edges = console.evaluate("""element => [element, [...element.querySelectorAll('.sw-tiles > *')].pop()].map(
@@ -253,12 +254,12 @@ def test_a_paused_run_has_no_time_left_and_its_reload_waits_until_it_is_resumed(
     book = lab.open([CONFIGURED])
     book.run(0)
     console = live(book)
-    left = console.locator("[data-tile=Input]").locator(".sw-unit")
-    left.get_by_text(" left").wait_for(timeout=120_000)
+    left = console.locator("[data-tile=Input]")
+    expect(left).to_contain_text(" left")
     console.locator(".sw-queued", has_text=re.compile(r"^[1-8]$")).first.wait_for()  # items, not a rate
     console.locator("button[data-do='pause']").click()
     console.get_by_text("paused · up").wait_for()
-    left.get_by_text(" left").wait_for(state="detached")
+    expect(left).not_to_contain_text(" left")
     console.locator("button[data-do='step']").click()
     console.get_by_text("The step processed ").wait_for()
     assert " left" not in left.inner_text()
@@ -269,8 +270,8 @@ def test_a_paused_run_has_no_time_left_and_its_reload_waits_until_it_is_resumed(
     book.screenshot("console-paused-reload", of=console)
     watch_that_nothing_happens(book.page, 4)  # to the estimate: paused time must not count
     console.locator("button[data-do='pause']").click()
-    left.get_by_text(" left").wait_for(timeout=120_000)
-    minutes = left.inner_text().removesuffix("\u202fmin left")
+    expect(left).to_contain_text(" left")
+    minutes = left.inner_text().removesuffix("\u202fmin left").split()[-1]
     assert 3 <= int(minutes) < 30, "more where the machine is slow"
     assert book.problems == []
     book.shut_down()

@@ -66,7 +66,7 @@ def test_history_says_what_when_where_and_after_which_edit_and_a_row_leads_there
     assert night.text(".sw-then").startswith("This is the past: the whole console shows 2026-12-2")
     assert (shown_at(night), figure(night, "Errors")) == (INCIDENTS[0].began + 60, str(RATE))
     assert "refuses <b>every</b> item" in night.text(".sw-incident")
-    assert night.tab("Graph").locator(".sw-node[data-tone=warning] .sw-name").all_text_contents() == ["read"]
+    assert night.tab("Graph").locator(".sw-node[data-marked] .sw-name").all_text_contents() == ["read"]
     assert findings(night.page) == []
     night.find("[data-do=live]").click()
     night.find(".sw-then").wait_for(state="hidden")
@@ -102,7 +102,7 @@ def test_dragging_keeps_one_question_under_way_and_a_late_answer_does_not_undo_t
     box, mouse = night.find(TRACK).bounding_box(), night.page.mouse
     mouse.move(box["x"] + box["width"] * 0.2, box["y"] + 20)
     mouse.down()
-    mouse.move(box["x"] + box["width"] * 0.3, box["y"] + 20, steps=20)
+    mouse.move(box["x"] + box["width"] * 0.3001, box["y"] + 20, steps=20)
     mouse.up()
     assert night.answer() == 2
     assert abs(shown_at(night) - MONDAY - 0.6 * DAY) < HOUR / 2

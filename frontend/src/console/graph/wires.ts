@@ -140,8 +140,8 @@ function tag({ store, flow, shape, placed, lettering }: Setting, index: number, 
       if (!numbers) return;
       const sent = store.total(ports);
       const speed = store.speed(ports);
-      const inAll = sent ? `${shortCount(sent)}${flow.totals ? "" : " in all"}` : "";
-      const text = !flow.totals && speed.rate > 0 ? speedText(speed) : inAll;
+      const figure = flow.totals ? shortCount(sent) : speedText(speed);
+      const text = sent ? figure : "";
       setText(items, text);
       lettering.write(
         target,

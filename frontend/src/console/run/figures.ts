@@ -81,6 +81,7 @@ export function errorSpeed(store: Store, counter: "errors" | "late", nodes: numb
   const { last, seconds, recent } = store;
   const read = (moment: Moment) => nodes.reduce((all, node) => all + moment[counter][node], 0);
   if (!last || store.over || !read(last)) return { rate: 0, quiet: NaN };
+  if (store.isThinned) return { rate: growth(lastOf(seconds, STEADY_SHARE), read, false), quiet: NaN };
   return speedOf(lastOf(seconds, SECONDS_KEPT), read, growth(recent, read, false), last.uptime + store.idle());
 }
 

@@ -31,7 +31,9 @@ export function happeningsOf(store: Store): Happening[] {
   const before = known.get(store);
   if (before?.from.every((each, i) => each === from[i])) return before.all;
   const events = [...edits, ...earlier.flatMap((run) => run.events), ...liveEvents];
-  const incidents = [...endedIncidents, ...(live.incidents ?? [])].filter(({ cause }) => cause !== "no news");
+  const incidents = [...endedIncidents, ...(live.incidents ?? [])].filter(
+    ({ cause, node }) => cause !== "no news" && (cause !== "run failed" || node !== null), // the run's end has its row
+  );
   const found = [
     ...incidents.map((each) => ofIncident(each, store)),
     ...events.filter(({ change }) => change !== undefined).map(ofEdit),

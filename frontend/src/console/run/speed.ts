@@ -35,6 +35,17 @@ export function speedOf(moments: Moment[], items: (moment: Moment) => number, pr
   return { rate: quiet > GAPS * longestGap ? 0 : growth(arrivals, items, false), quiet };
 }
 
+/**
+ * The rate at the last of some moments of a thinned record. They are too far apart to show a stream's gaps.
+ * So it is that of the shortest span in which the stream would usually bring several items.
+ */
+export function thinnedSpeed(moments: Moment[], items: (moment: Moment) => number): Speed {
+  const usual = growth(moments, items, false);
+  const last = moments[moments.length - 1];
+  const from = moments.findLastIndex(({ uptime }) => usual * (last.uptime - uptime) >= FAST);
+  return { rate: growth(moments.slice(Math.max(0, from)), items, false), quiet: NaN };
+}
+
 /** Their indexes, oldest first. */
 function lastArrivals(moments: Moment[], items: (moment: Moment) => number): number[] {
   const atFirst = items(moments[0]);

@@ -26,7 +26,7 @@ import type {
 } from "./messages.js";
 import { acrossRuns, growth, lastOf, type Moment, SECONDS_KEPT, SMOOTH, Timeline, withEvents } from "./moments.js";
 import { type Point, pointsIn } from "./points.js";
-import { type Speed, speedOf } from "./speed.js";
+import { type Speed, speedOf, thinnedSpeed } from "./speed.js";
 
 const SHARE_WINDOW = 2.3; // seconds
 const RATE_WINDOW = 1.1;
@@ -34,6 +34,7 @@ const PACE_WINDOW = 120;
 export const SILENT = 3; // seconds without a message after which the kernel counts as silent
 const CHECKPOINTS_KEPT = 200;
 export const SPANS = { "10 min": SECONDS_KEPT, "1 h": 3600, "24 h": 86_400, "7 d": 604_800 };
+const DENSE = 12; // moments in a minute
 const LEAST_WINDOW = 10; // seconds
 const OVER = new Set(["stopped", "failed"]);
 
@@ -162,6 +163,13 @@ export class Store {
     const { seconds, ends } = this.timeline;
     if (this.moment !== null && this.last !== seconds.at(ends[this.run] ?? -1)) return null;
     return this.earlierRun ?? this.recorded;
+  }
+
+  /** Whether a moment is shown of whose last minute the record has kept little. */
+  get isThinned(): boolean {
+    return (
+      this.visit !== null && this.seconds.length > 1 && lastOf(this.seconds, 60).length < DENSE && this.uptime() > 60
+    );
   }
 
   /** Whether moments may be of another day. */
@@ -323,10 +331,7 @@ export class Store {
     const moments = moment === null ? this.timeline.recent : this.seconds;
     this.recent = lastOf(moments, this.smooth ? SMOOTH : SHARE_WINDOW);
     this.rated = this.smooth ? this.recent : lastOf(this.recent, RATE_WINDOW);
-    // Old moments are minutes apart, and a slow stream needs several for its rate.
-    this.flowing = lastOf(this.seconds, this.visit ? Infinity : SECONDS_KEPT).filter(
-      ({ uptime }) => uptime >= (this.summary.resumed ?? 0),
-    );
+    this.flowing = lastOf(this.seconds, SECONDS_KEPT).filter(({ uptime }) => uptime >= (this.summary.resumed ?? 0));
     if (this.last && this.last.uptime !== this.flowing.at(-1)?.uptime) this.flowing.push(this.last);
     this.paced = lastOf(this.flowing, PACE_WINDOW);
     this.speeds.clear();
@@ -390,7 +395,10 @@ export class Store {
     const known = this.speeds.get(String(ports));
     if (known) return known;
     const now = (this.last?.uptime ?? 0) + this.idle();
-    const speed = speedOf(this.flowing, itemsAt(ports), this.rate(ports), now);
+    const items = itemsAt(ports);
+    const speed = this.isThinned
+      ? thinnedSpeed(this.seconds, items)
+      : speedOf(this.flowing, items, this.rate(ports), now);
     const hasEnded = ports.every((port) => stateName(this.last?.states[this.ports[port].node] ?? 0) === "ended");
     if (hasEnded || this.summary.state === "paused") speed.rate = this.rate(ports);
     this.speeds.set(String(ports), speed);

@@ -34,6 +34,7 @@ export function timelinePanel(link: Link): Part {
   const side = h("div", { class: "sw-timeline-side" }, spans.element, legend, back);
   const element = h("div", { class: "sw-timeline" }, track, side, told);
   let hovered = "";
+  let pressedAt = 0;
 
   /** What lies under the pointer: a time, and a mark if one is within reach. */
   const under = ({ clientX }: PointerEvent) => {
@@ -48,6 +49,7 @@ export function timelinePanel(link: Link): Part {
   track.addEventListener("pointerdown", (event) => {
     if (event.button !== 0) return;
     track.setPointerCapture(event.pointerId);
+    pressedAt = event.clientX;
     const { at, reach, mark, isPresent } = under(event);
     if (mark && at - mark.at < 3 * reach) travel.toHappening(mark);
     else if (isPresent) travel.toPresent();
@@ -59,7 +61,9 @@ export function timelinePanel(link: Link): Part {
     hovered = `${store.timeText(at).slice(-14)}${rate >= 0 ? ` · ${inSpan(rate).join("/")}` : ""}`;
     setAttribute(track, "title", mark && `${store.timeText(mark.at)} ${mark.sentence}`);
     setText(legend, hovered);
-    if (!track.hasPointerCapture(event.pointerId) || !event.movementX) return;
+    // A hand that trembles during a click must not leave the mark that it has hit.
+    if (!track.hasPointerCapture(event.pointerId) || Math.abs(event.clientX - pressedAt) < REACH) return;
+    pressedAt = -Infinity;
     if (isPresent) travel.toPresent();
     else travel.to(Math.max(at, store.window()[0]));
   });
