@@ -71,6 +71,13 @@ def test_an_ended_incident_leaves_the_strip_and_is_open_again_in_the_past(page):
     expect(page.find(".sw-incident")).to_contain_text(SILENT.sentence)
 
 
+def test_a_failure_without_a_panel_is_told_only_by_the_header(page):
+    failed = incident("run failed", None, "its process was killed")
+    page.open(seen(state="failed", ready=False, reasons=(failed.sentence,), incidents=(failed,)))
+    expect(page.find(".sw-reasons")).to_have_text("Its process was killed")
+    assert page.find(".sw-incident, .sw-failure:visible").count() == 0
+
+
 def test_the_worst_incident_takes_two_lines_and_the_rest_unfolds_by_key(page):
     wordy = replace(SILENT, sentence="ticks has sent nothing" + ", and nothing" * 40)
     page.open(having(wordy, CHANGE, replace(CHANGE, id="another")))

@@ -7,6 +7,7 @@ import { linkWriter } from "../../parts/names.js";
 import type { Selection } from "../../parts/selection.js";
 import type { Link } from "../../run/link.js";
 import type { Incident } from "../../run/messages.js";
+import { failureOf } from "../failure.js";
 import { type Evidence, incidentLine } from "./line.js";
 
 type Line = ReturnType<typeof incidentLine>;
@@ -30,7 +31,11 @@ export function incidentList(link: Link, selection: Selection, showPlace: (name:
   const update = () => {
     const focused = document.activeElement;
     const hadFocus = element.contains(focused);
-    const all = (store.summary.incidents ?? []).filter(({ cause }) => cause !== "no news"); // the notice tells of that
+    // The notice tells of missing news, and the header of a failure that has no panel.
+    const isEndTold = store.summary.ending?.sentence && !failureOf(store);
+    const all = (store.summary.incidents ?? []).filter(
+      ({ cause, tone }) => cause !== "no news" && !(tone === "failed" && isEndTold),
+    );
     if (!all.length) isOpen = false;
     const shown = all.filter(({ id }, i) => isOpen || i === 0 || lines.get(id)?.element.contains(focused));
     const before = lines;
