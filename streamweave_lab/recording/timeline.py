@@ -9,7 +9,7 @@ from pydantic import AfterValidator
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording.past import PastRun
-from streamweave_lab.recording.points import Point, PointMaker, merged
+from streamweave_lab.recording.points import Point, merged
 from streamweave_lab.recording.reading import Record, RecordedRun
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.findings import change_of
@@ -20,8 +20,6 @@ WEEK_SECONDS = 7 * 86_400
 _WIDTHS = ((600, 2.5), (3600, 12.0), (2 * 86_400, 300.0), (WEEK_SECONDS, 1200.0))
 """Up to each age, how many seconds a point covers at most. So every span of the timeline has some hundred points."""
 _MOST_EDITS = 500
-_DERIVED_POINTS = 300
-"""An earlier release has recorded no points. About so many are worked out from its moments, which is slow."""
 _NODES_BEFORE = 1500
 """Rates and sparklines need the moments before the chosen one. They may have so many nodes in all."""
 _FEWEST_BEFORE, _MOST_BEFORE = 6, 120
@@ -38,22 +36,19 @@ class Timeline:
 
 
 def timeline_of(record: Record) -> Timeline:
-    """Return the week before the newest run's last sign of life."""
+    """Return the week before the newest run's last sign of life.
+
+    A release before 0.6 has recorded no points. A page draws its runs from the moments that it has of them.
+    """
     now = max((run.end.heard_at or 0.0 for run in record.runs), default=0.0)
     since = now - WEEK_SECONDS
     runs = [run for run in record.runs if (run.end.heard_at or 0.0) > since]
-    moments = sum(len(run.times) for run in runs) or 1
     points: list[Point] = []
     for run in runs:
-        own = run._points() or _derived(run, _DERIVED_POINTS * len(run.times) // moments)
-        recent = (each for each in own if each.at > since)
+        recent = (each for each in run._points() if each.at > since)
         points += merged(recent, lambda point: next(width for age, width in _WIDTHS if now - point.at <= age))
     edits = [each for run in runs for each in run.events if each.at > since and change_of(each) is not None]
     return Timeline(tuple(points), tuple(edits[-_MOST_EDITS:]), tuple(run.end for run in runs))
-
-
-def _derived(run: RecordedRun, count: int) -> list[Point]:
-    return PointMaker().follow(run.moments(at_most=max(2, count)))
 
 
 def moment_in(record: Record, at: float, incident: str | None = None) -> PastRun:

@@ -66,11 +66,11 @@ def test_a_run_of_another_process_is_watched_lost_found_and_drained(lab: Lab, tm
     process.kill()
     process.start()
     says("The run before")
-    open_tab(console, "Charts").locator("[data-restarts='1']").first.wait_for(timeout=120_000)
-    open_tab(console, "Ports")
+    open_tab(console, "History").locator("[data-restarts='1']").first.wait_for(timeout=120_000)
+    open_tab(console, "Nodes")
     console.locator("button[data-do='show-end']").click()
     says("An earlier run, which started")
-    console.locator("button[data-do='latest-run']").click()
+    console.locator("button[data-do='live']").click()
     console.get_by_text("Ready", exact=True).wait_for()
 
     # The difference that a reload would make comes from the other process.

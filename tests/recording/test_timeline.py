@@ -8,7 +8,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import in_memory
-from streamweave_lab.recording.entries import EVENT, MOMENT, PIN, POINT, Entry
+from streamweave_lab.recording.entries import EVENT, MOMENT, PIN, Entry
 from streamweave_lab.recording.in_memory import RecordInMemory
 from streamweave_lab.recording.points import Point, PointMaker, merged, points_in
 from streamweave_lab.recording.reading import Record, RecordedRun, read_from_storage
@@ -79,13 +79,6 @@ def test_an_incident_is_shown_with_the_root_that_it_had_in_the_end():
     ]
     entries = [Entry.of(MOMENT, at, each) for at, each in enumerate(moments)]
     assert moment_in(Record("shop", "", (RecordedRun(entries, RunEnd("killed")),)), 0, first.id).last.uptime == 2
-
-
-def test_the_record_of_an_earlier_release_gets_its_points_from_its_moments(record):
-    (run,) = record.runs
-    old = RecordedRun([each for each in run._entries if each.kind not in (POINT, PIN)], run.end)
-    points = timeline_of(Record("shop", "", (old,))).points
-    assert (points[-1].rate, points[-1].at, len(points) > 50) == (RATE, MONDAY + 2 * DAY, True)
 
 
 def test_the_timeline_reaches_back_a_week_with_some_hundred_points_for_each_span():

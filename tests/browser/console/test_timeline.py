@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.recording.entries import PIN, POINT
+from streamweave_lab.recording.reading import RecordedRun
 from streamweave_lab.status.document import EventStatus
 from tests.browser.axe import findings
 from tests.jupyter.runs import finished
@@ -133,6 +136,16 @@ def test_a_moment_that_cannot_be_read_is_said_and_the_nearest_one_shown(night: B
     (question,) = night.page.evaluate("() => questions.splice(0)")
     night.tell({"answer": question["id"], "stage": "refused", "reason": "its process has ended"})
     assert "No nearer moment can be read: its process has ended." in night.text(".sw-then")
+
+
+def test_the_record_of_an_earlier_release_is_drawn_from_its_moments(page: BarePage, store: Path) -> None:
+    record = sw.read_record(store)
+    (run,) = record.runs
+    old = RecordedRun([each for each in run._entries if each.kind not in (POINT, PIN)], run.end)
+    page.open_record(sw.open_record(replace(record, runs=(old,))))
+    assert page.find(".sw-timeline .sw-stroke").get_attribute("d").count("L") > 300
+    click_at(page, MONDAY + 12 * HOUR)
+    assert figure(page, "Throughput") == str(RATE)
 
 
 def test_two_findings_of_one_node_stay_two_events(page: BarePage) -> None:
