@@ -73,7 +73,7 @@ def test_the_drawer_shows_refusals_items_steps_and_settings(lab: Lab) -> None:
             book.screenshot(f"drawer-{picture}", of=console)
             assert findings(book.page, ".sw-drawer") == []
 
-    console.locator(".sw-drawing").get_by_text(re.compile(r"^[\d,]+ refused")).first.click(force=True)
+    console.locator(".sw-drawing").get_by_text(re.compile(r"^[\d,.]+ errors/")).first.click(force=True)
     sees("parse refused .* to cancelled")
     drawer.get_by_text("Traceback of the first").click()
     sees("in parse_flight", "refused")

@@ -61,7 +61,9 @@ def test_the_drawer_lists_splits_and_progress_names_the_one_that_holds_the_front
         book.screenshot(f"splits-{theme}", of=console)
         assert findings(book.page, ".sw-console") == []
 
+    open_tab(console, "Graph")
     console.locator(".sw-drawing [data-name='minutes']").press("Enter")
+    expect(console.locator(".sw-drawer-head strong")).to_have_text("minutes")
     console.locator(".sw-drawer [data-tab=State]").click()
     expect(console.locator(".sw-drawer .sw-state")).to_be_visible()
     expect(splits).to_be_hidden()
@@ -70,7 +72,8 @@ def test_the_drawer_lists_splits_and_progress_names_the_one_that_holds_the_front
     expect(console.locator(".sw-drawer [data-note='columns']")).to_be_hidden()  # for so few rows it does not matter
     book.add("await run.stop()")
     book.show(0)
-    expect(progress.get_by_text("holds back the event time")).to_have_count(0)
+    expect(open_tab(console, "Progress").get_by_text("holds back the event time")).to_have_count(0)
+    open_tab(console, "Graph")
     console.locator(".sw-drawing [data-name='logs']").press("Enter")
     expect(splits.locator("tbody")).to_have_count(20)
     assert book.problems == []
@@ -100,15 +103,18 @@ def test_the_console_shows_the_lag_of_all_partitions_and_a_server_that_goes_away
         book = lab.open([BEHIND.replace("ADDRESS", repr(server.address))], height=1100)
         book.run(0)
         console = live(book)
-        servers = open_tab(console, "Servers")
+        servers = open_tab(console, "Nodes")
+        servers.locator("[data-do=open-rows]").click()
         expect(servers).to_contain_text("reachable")
         expect(servers).to_contain_text("the run has no store")
+        open_tab(console, "Graph")
         console.locator(".sw-drawing [data-name='clicks']").press("Enter")
         expect(console.locator("[data-note='server']")).to_contain_text("behind")
         lags = console.get_by_role("table", name="Lag of all splits of clicks")
         expect(lags).to_have_attribute("aria-rowcount", "25")
         expect(lags).to_contain_text("<b>")
-    expect(servers).to_contain_text("away")
+    expect(open_tab(console, "Nodes")).to_contain_text("away")
+    open_tab(console, "Graph")
     expect(console.locator(".sw-drawing [data-name='clicks']")).to_contain_text("server away")
     assert findings(book.page, ".sw-console") == []
     book.add("await run.stop()")
