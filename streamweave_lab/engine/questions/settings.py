@@ -270,8 +270,8 @@ def _spans_in(node: Any) -> Iterable[tuple[Any, Any]]:
         return zip(node.keys, node.values, strict=True)
     if isinstance(node, ast.arguments):
         return defaults_in(node)
-    is_block = isinstance(getattr(node, "body", None), list)
-    return [(node, node)] if hasattr(node, "lineno") and not is_block else []
+    is_simple_statement = isinstance(node, ast.stmt) and not {"body", "cases"} & {*node._fields}
+    return [(node, node)] if is_simple_statement or isinstance(node, ast.expr | ast.keyword) else []
 
 
 def _names_a_secret(line: str) -> bool:

@@ -44,8 +44,8 @@ def has_values(written: Written, values: Mapping[str, object]) -> bool:
     """Return whether the constants among its defaults or class attributes are these. Bytecode does not have them."""
     given: dict[str, ast.expr | None] = {}
     if isinstance(written, ast.ClassDef):
-        assigned = [each for each in written.body if isinstance(each, ast.Assign | ast.AnnAssign)]
-        given = {ast.unparse(getattr(each, "target", None) or each.targets[0]): each.value for each in assigned}  # type: ignore[union-attr]
+        given = {ast.unparse(each.target): each.value for each in written.body if isinstance(each, ast.AnnAssign)}
+        given |= {ast.unparse(each.targets[0]): each.value for each in written.body if isinstance(each, ast.Assign)}
     elif not isinstance(written, ast.GeneratorExp):
         given = {arg.arg: value for arg, value in defaults_in(written.args)}
     constants = {name: each.value for name, each in given.items() if isinstance(each, ast.Constant)}
@@ -54,7 +54,7 @@ def has_values(written: Written, values: Mapping[str, object]) -> bool:
 
 def first_line_of(written: Written) -> int:
     """Return the number of its first line, which may be that of a decorator."""
-    return min(each.lineno for each in (written, *getattr(written, "decorator_list", ())))
+    return written.lineno if isinstance(written, ast.expr) else [*written.decorator_list, written][0].lineno
 
 
 def defaults_in(args: ast.arguments) -> list[tuple[ast.arg, ast.expr | None]]:

@@ -24,7 +24,13 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.browser
 
-FLIGHTS = "from streamweave_lab.examples.flights import *\nrun = flights_graph().start(FlightsConfig())\nrun"
+FLIGHTS = """
+import tempfile
+from streamweave_lab.examples.flights import *
+scratch = tempfile.TemporaryDirectory()
+run = flights_graph().start(FlightsConfig(), store=f"{scratch.name}/state.db")  # so it has checkpoints
+run
+"""
 TABS = {"Graph": ".sw-node", "Nodes": "td", "Settings": "input"}
 """These tabs, and what each has once it is drawn. History is opened by its lists."""
 DRAWER = {

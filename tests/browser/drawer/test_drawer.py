@@ -131,7 +131,6 @@ def test_the_drawer_shows_refusals_items_steps_and_settings(lab: Lab) -> None:
     book.show(0)
     sees("The run has ended")
     choose("cancelled")
-    drawer.get_by_role("tab", name="Problems").click()
     sees("Recent items")
     assert book.problems == []
     book.shut_down()

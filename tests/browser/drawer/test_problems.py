@@ -1,11 +1,16 @@
 """The drawer's tab Problems: what goes wrong at a node now, and what is over."""
 
+from dataclasses import replace
+
 import pytest
 from playwright.sync_api import expect
 
 import streamweave_lab as sw
+from streamweave_lab.jupyter.incidents import ended_rows
 from streamweave_lab.status.document import RefusalStatus, RefusedItem
 from tests.browser.cells import open_drawer_tab
+from tests.browser.console.test_any_status import START
+from tests.browser.console.test_incidents import SILENT, having
 
 pytestmark = pytest.mark.browser
 
@@ -74,3 +79,15 @@ def test_a_drawer_has_at_most_six_tabs_and_says_in_one_line_that_all_is_well(pag
     assert (
         open_drawer_tab(page.find(":scope"), "Problems").inner_text() == "rows has had no incident, error or late item."
     )
+
+
+def test_a_node_lists_the_incidents_that_have_reached_it_and_those_that_have_ended(page):
+    page.open(having(SILENT))
+    page.find(".sw-node[data-name=count]").click()
+    problems = page.find(".sw-drawer section[aria-label=Problems]")
+    expect(problems).to_contain_text(f"count gets <i>nothing</i>. Cause: {SILENT.sentence}.")
+    assert problems.locator("[data-tone=warning]").count() == 0, "only the root is orange"
+    page.show(having(second=6))
+    page.tell({"ended_incidents": ended_rows([replace(SILENT, ended=START + 5)])})
+    expect(problems.locator("[data-section=Incidents]")).to_be_hidden()
+    expect(problems.locator("[data-section=Ended]")).to_contain_text("for 5")

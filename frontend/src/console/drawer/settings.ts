@@ -121,8 +121,9 @@ function valueButton(setting: Setting, goTo: (name: string) => void): HTMLElemen
 function otherArguments(node: string, { arguments: all, tunable }: NodeSettings): HTMLElement[] {
   const rows = Object.entries(all).filter(([name]) => !Object.hasOwn(tunable, name));
   const title = Object.keys(tunable).length ? `Other arguments of ${node}` : `Arguments of ${node}`;
+  if (!rows.length) return [];
   return [
-    h("p", { class: "sw-drawer-note" }, rows.length ? title : `${title}: none`),
+    h("p", { class: "sw-drawer-note" }, title),
     h("dl", {}, ...rows.flatMap(([name, text]) => [h("dt", {}, name), h("dd", { class: "sw-drawer-code" }, text)])),
   ];
 }
