@@ -36,7 +36,7 @@ function page(link: Link, selection: Selection, redraw: () => void): Page {
   const head = header(store, controls.element, controls.outcome, selection);
   const news = notice(store);
   const failure = failurePanel(store, selection);
-  const runs = runsNotice(store, selection);
+  const runs = runsNotice(link, selection);
   const figures = tiles(store, selection);
   const found = incidentList(link, selection, (place) => goTo(place));
   const advice = adviceList(link, selection);

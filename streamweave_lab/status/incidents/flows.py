@@ -35,7 +35,7 @@ _OUTPUT_FACTOR = 1.15
 _BAD = {
     "refused items": (
         "refuses {now} of its items",
-        "the console and status.node({node}).why_refused() show the errors",
+        "status.node({node}).why_refused() has the errors",
     ),
     "late items": ("finds {now} of its items late", "run.lateness() tells which lag= would keep them"),
     "failed attempts": ("fails in {now} of its attempts", "see to the service that it calls"),

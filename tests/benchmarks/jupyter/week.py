@@ -52,7 +52,7 @@ TROUBLES = (
     Trouble("unknown merchants", _at(3, 20, 0), 25, "add_merchant"),
     Trouble("model down", _at(4, 2, 10), 10, "risk_model"),
     Trouble("new code", _at(5, 9, 30), 12, "name_user", {}),
-    Trouble("old logins", _at(5, 23, 50), 30, "logins_per_minute"),
+    Trouble("old logins", _at(5, 23, 50), 30, "logins"),
     Trouble("logins silent", _at(6, 3, 0), 15, "logins"),
 )
 PEAK_AT = _at(2, 12, 0)

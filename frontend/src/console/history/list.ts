@@ -43,7 +43,7 @@ export function happeningList({ store, travel }: Link, selection: Selection): Pa
   let drawn: unknown[] = [];
   const update = () => {
     const all = happeningsOf(store);
-    if (store.moment === null && travel.wanted === null) chosen = "";
+    if (store.moment === null && !travel.isWaiting) chosen = "";
     if (drawn[0] === all && drawn[1] === chosen) return;
     drawn = [all, chosen];
     const before = rows;

@@ -1,6 +1,7 @@
 // @vitest-environment happy-dom
 import { expect, test } from "vitest";
 import { Selection } from "../parts/selection.js";
+import type { Link } from "../run/link.js";
 import type { Store } from "../run/store.js";
 import { runsNotice } from "./runs.js";
 
@@ -15,7 +16,7 @@ test("the line about an earlier run stays closed until another run has ended", (
     earlierRun: null,
     recorded: null,
   } as unknown as Store;
-  const { element, update } = runsNotice(store, new Selection(store.topology));
+  const { element, update } = runsNotice({ store } as Link, new Selection(store.topology));
   update();
   expect(element.hidden).toBe(false);
   element.querySelector<HTMLElement>("[data-do=close-earlier]")?.click();

@@ -5,6 +5,7 @@ import { button, h, type Part, setAttribute, setText, setVisible } from "../part
 import { counted, dated, zone } from "../parts/format.js";
 import { linkWriter, naming } from "../parts/names.js";
 import type { Selection } from "../parts/selection.js";
+import type { Link } from "../run/link.js";
 import type { EarlierRun, ShownEnd } from "../run/messages.js";
 import type { Store } from "../run/store.js";
 
@@ -18,13 +19,13 @@ function whenText({ at, has_ending }: ShownEnd): string {
 const closedAt = new WeakMap<Store, number | undefined>();
 
 /** Which run is shown and when it ended, its traceback, and the way to a run that has ended badly in the last day. */
-export function runsNotice(store: Store, selection: Selection): Part {
+export function runsNotice({ store, travel }: Pick<Link, "store" | "travel">, selection: Selection): Part {
   const shown = h("p", { "data-note": "run" });
   const trace = h("pre", { tabindex: 0 });
   const traceback = h("details", {}, h("summary", {}, "Traceback"), trace);
   const before = h("span");
   let offered = -1;
-  const go = button("Show", "show-end", () => store.goToEnd(offered));
+  const go = button("Show", "show-end", () => travel.toEnd(offered));
   const write = linkWriter(store, selection);
   const dismiss = () => {
     closedAt.set(store, store.earlier.at(-1)?.at);

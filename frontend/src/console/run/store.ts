@@ -88,7 +88,7 @@ export class Store {
   runs: RunOnTimeline[] = [];
   liveEvents: RunEvent[] = [];
   /** Set while a moment is shown that the kernel has read from the record. */
-  visit: (Visit & { moments: Moment[] }) | null = null;
+  visit: Visit | null = null;
   /** The `at` of the moment that is shown; null for the present. */
   moment: number | null = null;
   timeline = new Timeline();
@@ -301,15 +301,11 @@ export class Store {
     this.goTo(null);
   }
 
-  /** Show the last moment of a run. */
-  goToEnd(run: number): void {
-    this.goTo(this.timeline.seconds[this.timeline.ends[run]]?.at ?? null);
-  }
-
   /** Show the run as it was at the moment with this `at`, or with null as it is. */
   goTo(moment: number | null): void {
     this.moment = moment;
     this.visit = null;
+    if (moment !== null) this.seconds = this.timeline.until(moment); // a copy, which stays when the page forgets them
     this.show();
   }
 
@@ -319,7 +315,8 @@ export class Store {
     for (const frame of new Decoder(this.topology).all(frames)) timeline.add(frame, visit.summary, visit.events);
     timeline.keepLast();
     const run = this.earlier.filter(({ started_at }) => (started_at ?? 0) < (visit.summary.started ?? 0)).length;
-    this.visit = { ...visit, moments: timeline.seconds.map((moment) => ({ ...moment, run })) };
+    this.visit = visit;
+    this.seconds = timeline.seconds.map((moment) => ({ ...moment, run }));
     this.moment = timeline.seconds[timeline.seconds.length - 1].at;
     this.show();
   }
@@ -327,7 +324,7 @@ export class Store {
   /** Work out the figures of the moment that is shown, and tell the views. */
   show(): void {
     const { moment } = this;
-    this.seconds = this.visit?.moments ?? (moment === null ? this.timeline.seconds : this.timeline.until(moment));
+    if (moment === null) this.seconds = this.timeline.seconds;
     const moments = moment === null ? this.timeline.recent : this.seconds;
     this.recent = lastOf(moments, this.smooth ? SMOOTH : SHARE_WINDOW);
     this.rated = this.smooth ? this.recent : lastOf(this.recent, RATE_WINDOW);

@@ -17,8 +17,10 @@ interface Wish {
 }
 
 export class Travel {
-  /** The wall time that the kernel is being asked for. */
-  wanted: number | null = null;
+  /** The wall time that the user has last asked for. The moment that is shown may lie beside it. */
+  aim = 0;
+  /** Whether the kernel is looking for that moment. */
+  isWaiting = false;
   /** Why the moment that is shown is not the one that was asked for. */
   problem = "";
   private next: Wish | null = null;
@@ -47,15 +49,22 @@ export class Travel {
     const { store } = this.link;
     const run = kind === "end" ? store.earlier.findIndex((each) => each.at === at) : -1;
     if (run < 0) this.to(kind === "incident" || kind === "end" ? at : at + 1, incident);
-    else {
-      this.settle("");
-      store.goToEnd(run);
-    }
+    else this.toEnd(run);
+    this.aim = at;
+  }
+
+  /** Show the last moment of an earlier run. */
+  toEnd(run: number): void {
+    const { store } = this.link;
+    this.settle("");
+    this.aim = store.earlier[run].at;
+    store.goTo(store.timeline.seconds[store.timeline.ends[run]]?.at ?? null);
   }
 
   /** Show the moment nearest to a wall time, or the first that has this incident. */
   to(at: number, incident?: Incident): void {
     const { store } = this.link;
+    this.aim = at;
     const own = ownMoment(store, { at, incident });
     const first = store.timeline.seconds.find(({ run }) => run === store.earlier.length);
     const isOwnTime = !store.recorded && first !== undefined && at >= first.clock;
@@ -65,14 +74,15 @@ export class Travel {
       store.goTo(own?.at ?? null);
       return;
     }
-    this.wanted = at;
+    this.isWaiting = true;
     this.next = { at, incident };
     this.ask();
     store.show();
   }
 
   private settle(problem: string): void {
-    this.wanted = this.next = null;
+    this.isWaiting = false;
+    this.next = null;
     this.problem = problem;
   }
 
@@ -85,7 +95,7 @@ export class Travel {
     this.next = null;
     this.link.request("moment", { at: wish.at, incident: wish.incident?.id }, ({ visit, reason = "" }, [frames]) => {
       this.isAsking = false;
-      if (this.wanted === null || store !== this.link.store) return this.settle("");
+      if (!this.isWaiting || store !== this.link.store) return this.settle("");
       const { next } = this;
       if (!next) this.settle(visit ? "" : reason);
       const own = ownMoment(store, wish);

@@ -74,11 +74,10 @@ export function timelinePanel(link: Link): Part {
 
   function onkeydown(event: KeyboardEvent) {
     const [from, to] = store.window();
-    const shown = travel.wanted ?? (store.moment === null ? to : (store.last?.clock ?? to));
-    const at = event.key.startsWith("Page") ? (reached ?? shown) : shown;
+    // Steps go from the aim, or they would never cross a gap between two moments.
+    const at = store.moment === null && !travel.isWaiting ? to : travel.aim;
     const marks = marksBetween(store, from, to);
-    // Old moments are far apart, so a small step would lead to the same one again.
-    const step = Math.max((to - from) / STEPS, 1, store.moment === null ? 0 : coarseness(store));
+    const step = Math.max((to - from) / STEPS, 1);
     const moves: Record<string, number | Happening | undefined> = {
       ArrowLeft: at - step,
       ArrowRight: at + step,
@@ -90,21 +89,17 @@ export function timelinePanel(link: Link): Part {
     const move = moves[event.key];
     if (move === undefined) return;
     event.preventDefault();
-    reached = typeof move === "number" ? null : move.at;
     if (typeof move !== "number") travel.toHappening(move);
     else if (move >= to) travel.toPresent();
     else travel.to(Math.max(from, move));
   }
-  /** The mark to which a key has led. Its moment is a little later than the mark itself. */
-  let reached: number | null = null;
 
   const update = () => {
     travel.renew();
     const isPast = store.moment !== null;
-    if (!isPast && travel.wanted === null) reached = null;
     const [from, to] = store.window();
     const shown = isPast && store.last ? store.last.clock : null;
-    drawing.update(travel.wanted ?? shown);
+    drawing.update(travel.isWaiting ? travel.aim : shown);
     spans.update();
     setText(legend, hovered || (drawing.hasYesterday() ? "throughput · ┄ yesterday" : "throughput"));
     setVisible(legend, !isPast || hovered !== "");
@@ -114,8 +109,8 @@ export function timelinePanel(link: Link): Part {
     setAttribute(track, "aria-valuenow", shown === null ? STEPS : Math.round((STEPS * (shown - from)) / (to - from)));
     setAttribute(track, "aria-valuetext", shown === null ? present : store.timeText(shown));
     const said = shown === null ? "" : pastText(store, shown, travel.problem);
-    setLongText(told, travel.wanted !== null && !isPast ? "Reading the record…" : said);
-    setVisible(told, isPast || travel.wanted !== null);
+    setLongText(told, travel.isWaiting && !isPast ? "Reading the record…" : said);
+    setVisible(told, isPast || travel.isWaiting);
     const root = element.closest(".sw-console");
     if (root) setAttribute(root, "data-past", isPast);
   };
