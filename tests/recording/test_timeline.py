@@ -8,12 +8,15 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import in_memory
+from streamweave_lab.recording.archive import RunArchive
 from streamweave_lab.recording.entries import EVENT, MOMENT, PIN, Entry
 from streamweave_lab.recording.in_memory import RecordInMemory
 from streamweave_lab.recording.points import Point, PointMaker, merged, points_in
 from streamweave_lab.recording.reading import Record, RecordedRun, read_from_storage
+from streamweave_lab.recording.segments import SegmentLog
 from streamweave_lab.recording.thinning import thin_by_half
 from streamweave_lab.recording.timeline import WEEK_SECONDS, moment_in, timeline_of
+from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.run_end import RunEnd
 from tests.recording import night
 from tests.recording.night import DAY, HOUR, INCIDENTS, MINUTE, MONDAY, PEAK, PEAK_AT, RATE
@@ -84,9 +87,14 @@ def test_an_incident_is_shown_with_the_root_that_it_had_in_the_end():
 def test_the_timeline_reaches_back_a_week_with_some_hundred_points_for_each_span():
     now = 9 * DAY
     entries = [point(at, 10.0).entry() for at in range(10, now + 1, 10)]
+    entries += [
+        Entry.of(EVENT, at, EventStatus(at=at, event="config.applied", level="info", message=""))
+        for at in (DAY, 3 * DAY)
+    ]
     runs = (RecordedRun([], RunEnd("killed", heard_at=1.0)), RecordedRun(entries, RunEnd("killed", heard_at=now)))
     timeline = timeline_of(Record("shop", "", runs))
     assert (len(timeline.runs), sum(each.seconds for each in timeline.points)) == (1, WEEK_SECONDS)
+    assert [each.at for each in timeline.edits] == [3 * DAY]
     for span in (HOUR, DAY, WEEK_SECONDS):
         assert 250 < sum(each.at > now - span for each in timeline.points) < 1500
 
@@ -99,6 +107,16 @@ def test_without_a_store_a_day_stays_within_its_memory(monkeypatch):
     record = read_from_storage(kept.storage, "shop")
     assert sum(each.seconds for each in timeline_of(record).points) == DAY
     assert all(moment_in(record, each.began, each.id).last.incidents for each in INCIDENTS)
+
+
+def test_a_live_run_has_its_stored_past_and_its_newest_minutes_once_each():
+    def entries(*times):
+        return [each for at in times for each in (Entry(MOMENT, at, b""), point(at).entry())]
+
+    archive = RunArchive("shop", lambda: RecordedRun(entries(6, 7, 8), RunEnd("running", number=2)))
+    for times in ((1, 2), (4, 6), (11,)):  # the last is of a run that has taken over
+        SegmentLog(archive.in_memory.storage, "shop", 10**6).add(entries(*times))
+    assert [[each.at for each in run._points()] for run in archive.record().runs] == [[1, 2], [4, 6, 7, 8]]
 
 
 def test_a_record_in_memory_can_follow_that_of_the_run_before():

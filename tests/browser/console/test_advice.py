@@ -97,10 +97,10 @@ def test_an_offer_holds_still_under_the_mouse_and_a_press_sends_what_it_shows(pa
     assert findings(page.page, ".sw-advice") == []
 
     undo, slider = page.find("[data-do=undo-advice]"), page.page.get_by_role("slider", name="Moment shown")
-    height = page.find(".sw-advice").bounding_box()["height"]
+    place = slider.bounding_box()
     slider.press("ArrowLeft")
     expect(undo).to_be_hidden()
-    assert page.find(".sw-advice").bounding_box()["height"] == height
+    assert slider.bounding_box() == place
     slider.press("End")
     undo.hover()
     page.tell({"advice": []})

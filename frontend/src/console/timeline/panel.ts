@@ -101,7 +101,7 @@ export function timelinePanel(link: Link): Part {
     const shown = isPast && store.last ? store.last.clock : null;
     drawing.update(travel.isWaiting ? travel.aim : shown);
     spans.update();
-    setText(legend, hovered || (drawing.hasYesterday() ? "throughput · ┄ yesterday" : "throughput"));
+    setText(legend, hovered || drawing.legend());
     setVisible(legend, !isPast || hovered !== "");
     setText(back, store.ended ? "Back to the end" : "Back to now");
     setVisible(back, isPast && hovered === "");

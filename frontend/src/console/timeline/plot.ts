@@ -1,7 +1,7 @@
 // The drawing of the timeline. It is made again at most once a second, and for a long span far more rarely.
 
 import { h, setAttribute, setStyle, setVisible, svg } from "../parts/dom.js";
-import { clock } from "../parts/format.js";
+import { clock, inSpan } from "../parts/format.js";
 import { type Happening, happeningsOf, marksBetween } from "../run/happenings.js";
 import { evenly, type Point, pointsOf } from "../run/points.js";
 import type { Store } from "../run/store.js";
@@ -33,6 +33,7 @@ export function plot(store: Store) {
   let bins: Point[] = [];
   let before: Point[] = [];
   let [from, to] = [0, 1];
+  let highest = 0;
   let drawn: unknown[] = [];
   const share = (at: number) => Math.max(0, Math.min(1, (at - from) / (to - from)));
   const percent = (at: number) => `${(100 * share(at)).toFixed(2)}%`;
@@ -44,9 +45,9 @@ export function plot(store: Store) {
     before = store.span > DAY ? [] : evenly(points, from - DAY, to - DAY, BINS / 2);
     const most = (all: Point[], name: "rate" | "peak_rate") => Math.max(0, ...all.map((each) => each[name] || 0));
     const mean = Math.max(most(bins, "rate"), most(before, "rate"));
-    const top = 1.05 * Math.max(mean, Math.min(most(bins, "peak_rate"), HIGHEST_PEAK * mean)) || 1;
+    highest = Math.max(mean, Math.min(most(bins, "peak_rate"), HIGHEST_PEAK * mean));
     const place = (at: number, value: number) =>
-      `${(WIDTH * share(at)).toFixed(1)} ${(HEIGHT * Math.max(0, 1 - value / top)).toFixed(1)}`;
+      `${(WIDTH * share(at)).toFixed(1)} ${(HEIGHT * Math.max(0, 1 - value / (1.05 * highest || 1))).toFixed(1)}`;
     const path = (all: Point[], name: "rate" | "peak_rate", isFilled: boolean, shift = 0) =>
       stretchesOf(all)
         .map((each) => {
@@ -80,7 +81,8 @@ export function plot(store: Store) {
       setVisible(cursor, shown !== null);
       if (shown !== null) setStyle(cursor, "left", percent(shown));
     },
-    hasYesterday: () => before.some(({ seconds }) => seconds),
+    legend: () =>
+      `0 to ${inSpan(highest).join("/")}${before.some(({ seconds }) => seconds) ? " · ┄ yesterday" : " throughput"}`,
     rateAt: (at: number) => bins.find((bin) => bin.at >= at)?.rate ?? NaN,
     /** When the rate was highest within `reach` seconds of a time, if it stood out. */
     peakNear(at: number, reach: number): number | undefined {

@@ -2,7 +2,7 @@
 // This file decides only when they may change: nothing must move away from a mouse that is about to click.
 
 import "./advice.css";
-import { h, type Part, setAttribute, setText, setVisible } from "../../parts/dom.js";
+import { h, type Part, setText, setVisible } from "../../parts/dom.js";
 import { linkWriter } from "../../parts/names.js";
 import type { Selection } from "../../parts/selection.js";
 import type { Link } from "../../run/link.js";
@@ -19,8 +19,7 @@ export function adviceList(link: Link, selection: Selection, applies?: (row: Adv
   const write = linkWriter(store, selection);
   const views = new Map<number, RowView>();
   const rows = h("div", { class: "sw-advice-rows" });
-  const past = h("p", { class: "sw-advice-past sw-soft", hidden: true }, "Advice is hidden in the past.");
-  const box = h("div", { class: "sw-advice", hidden: true }, rows, past);
+  const box = h("div", { class: "sw-advice", hidden: true }, rows);
   const announcement = h("span", { class: "sw-aside", "aria-live": "polite" });
   const element = h("div", {}, box, !applies && announcement);
   let aimsUntil = -Infinity;
@@ -58,8 +57,7 @@ export function adviceList(link: Link, selection: Selection, applies?: (row: Adv
 
   function update() {
     const isPast = store.moment !== null;
-    setAttribute(rows, "inert", isPast); // it keeps its size, or the graph would jump when the past is shown
-    setVisible(past, isPast);
+    setVisible(element, !isPast);
     const isAiming = performance.now() < aimsUntil;
     if (isPast) return;
     if (isAiming && ![...views.values()].some((view) => view.isAnswered)) return;
