@@ -96,6 +96,7 @@ class BarePage:
                 self._record.handle(question)
                 self.tell(*self._answers.get(timeout=120))
             count += len(questions)
+        self._drawn()  # the page may have had the moment itself
         return count
 
     def reload(self, status: Status) -> None:
