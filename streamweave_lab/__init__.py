@@ -343,14 +343,66 @@ def attach(url: str, token: str | None = None, **how: Any) -> RemoteRun:
 def console(run: BasicRun) -> Any:
     """Return the live console of a run, which shows itself in a notebook cell. Needs the extra `console`.
 
-    The console is a widget, so it fits into any ipywidgets layout. It has these limits:
+    The console is a widget, so it fits into any ipywidgets layout. Its rules and limits follow.
 
-    - The Items tab receives at most 25 items four times a second. It shows and searches the first 1,000 characters of
-      an item and the first 20 elements of a collection. A search takes at most a quarter of the run's time, and samples
-      a stream that is too fast for that. A run serves 16 such tabs at once.
-    - The Arguments tab shows an argument if the node keeps it as `self.name` or `self._name`. The arguments of an
-      attached run cannot be fetched after the run has ended.
-    - The history holds at most 4 MB, so it skips some moments if the graph has more than about 30 nodes.
+    Figures:
+
+    - A rate in "/s" covers the last second, or five on workers, which report in bursts. A slow or bursty stream gets
+      the mean over its last ten gaps, and "12 s ago" or a dash until it has enough items. A fast stream counts as
+      stopped after a second, and a slow one after three times its longest gap, or after five minutes at first.
+    - A card shows the rate on its connected outputs except `error` and `late`, and a sink what it receives. A paused or
+      ended run shows totals.
+    - While nothing happens, the kernel sends no figures. The data age keeps counting, and the memory is updated when it
+      changes by a tenth. On workers, latency is only as exact as the hosts' clocks agree.
+    - A guarantee is the weakest on any path to the node. A path that may both lose and repeat items is "best effort".
+
+    The graph:
+
+    - Above 40 nodes, parts begin folded. If more than 40 cards are left, so do six or more equal branches, and then
+      chains of three or more steps. A folded card shows its worst node. A node that fails the run is unfolded.
+
+    The timeline and History:
+
+    - They list the newest 300 incidents and 500 edits. All events has 200, and merges repetitions of the same event.
+    - Old moments are minutes apart: up to half an hour in a week of 30 nodes, and more in larger graphs. The console
+      then says over what time its rates are means. The curve keeps all peaks. The first moment of each incident, the
+      one after each edit and the highest of each stretch stay, but an incident that flaps for hours loses some.
+    - While the past is shown, advice and a sink's table of latency are hidden. The run's single widgets on the same
+      page show that moment too, but their traits keep the present values.
+    - A chart of two minutes or more draws a moving average over the faint measured line. At most 8 nodes get a line.
+
+    Settings and buttons:
+
+    - Settings lists 20 nodes; search for others by name, or for "tuned". Write durations as `70s` or `2min`, and clear
+      `timeout` or `idle_after` to turn it off. Secrets are read-only, and a paused run cannot be changed.
+    - Reload reads the configuration file again, and shows what would change. Step does not wait for a live source that
+      has no item. The time limit of a drain or a suspend cannot be raised once it has begun.
+
+    The drawer:
+
+    - Items are collected only while their tab is visible: at most 25, four times a second, in 40 columns. The first
+      1,000 characters of an item and the first 20 elements of a collection are shown and searched. A search takes at
+      most a quarter of the run's time, and samples a stream that is too fast for that. A run serves 16 such tabs.
+    - A breakpoint compares a value as text if it is in quotes.
+    - Data covers the last 5 to 10 seconds, or 100 to 200 items if that is longer, and goes on for 10 s after it is
+      hidden. It shows 60 fields and ten hot keys; search for other fields.
+    - Problems tells ten kinds of error apart, by class and line, and counts the rest as "other errors". Each kind has
+      five items and its first traceback.
+    - State lists 20 splits: first the one that holds back event time, then those that are furthest behind the newest
+      item. A split is "waiting" if it is ahead of the others. It holds back event time while it is "new" (for 1 s, in
+      case others of the same period appear) or "quiet" (without items for 2 s). It is "idle", and no longer does so,
+      after `idle_after` seconds; for a file that is 60 s by default, or 5 s once another file follows it.
+    - Code shows 20 functions of 300 lines each, and an argument if the node keeps it as `self.name` or `self._name`.
+      An attached run cannot be asked for them after its end.
+
+    After a failure:
+
+    - The code to copy rebuilds the failed node and the graph, and resumes, or starts anew if the run has kept nothing.
+      It has only the start if `start` was called inside a function, or if your statements may contain a secret. Then
+      rebuild the graph yourself, because a node keeps its original function. An attached run offers no code.
+    - If one item was the cause, other code sets such items aside: by the node's `error` port, or else by `supervise=`.
+    - A saved notebook has the same facts and code. If no console shows them, and `run.done()` does not raise the
+      failure, they are printed under the cell that ran last.
     """
     from streamweave_lab.jupyter.display import console
 
@@ -365,9 +417,9 @@ def open_record(
     It shows the newest run and those before it. `run` chooses another: its number, or -2 for the one before the newest.
     `graph` is needed if several graphs use the store. This takes no lease, so it also works while a run is alive.
 
-    The console shows at most 20 runs, the newest and the longest, and about 1,500 moments, which are closest together
-    before each end. An earlier run is shown with the graph that it had. The result also has `status()`, `explain()` and
-    `report(path)`.
+    The console's timeline and History cover the week up to that run's end, and a click on them shows any recorded
+    moment. The result also has `status()`, `explain()` and `report(path)`. The charts of that report cover at most 20
+    runs, the newest and the longest, and about 1,500 moments, which are closest together before each end.
 
     Raises: StateError if there is no record, or if it cannot be read; ValueError if there is no such run.
     """

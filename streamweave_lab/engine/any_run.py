@@ -63,11 +63,13 @@ class SharedMembers(Advising, Protocol):
     def report(self, path: str | PathLike[str]) -> Path:
         """Write the run as it is now, or as it ended, to one HTML file that needs no network. An old file is replaced.
 
-        The report has the drawing, charts, the counts of every node and edge, the settings with their history,
-        failures, refused items and the last 200 events, in about 1.3 MB. Secrets are masked, and the graph's `redact`
-        decides what is shown of items. Charts need the extra `console`; they show rates over time if a console has
-        shown the run. This blocks until the file is written, and can be called from any thread. An attached run
-        writes on this machine, and waits up to 10 s for the history of the settings.
+        The report has the drawing, charts, the incidents and edits of the last week, the counts of every node and edge,
+        the settings with their history, failures, refused items and the last 200 events, in about 1.3 MB. Secrets are
+        masked, and the graph's `redact` decides what is shown of items. Charts need the extra `console`. Each has at
+        most 6 lines or 15 bars, and they show rates over time if a console has shown the run.
+
+        This blocks until the file is written; `await asyncio.to_thread(run.report, path)` keeps the graph running. An
+        attached run writes on this machine, and waits up to 10 s for each of the settings, incidents and edits.
 
         Returns: the path. Raises: OSError if the file cannot be written.
         """

@@ -98,31 +98,7 @@ class Console(BaseWidget):
     It reads the run from the moment a page first has it until the run has ended. It then goes on with a run that
     resumes from the state of this one, and that of an attached run with the next process at the same address.
 
-    Mouse and keys in the graph:
-
-    - Ctrl and the wheel zoom, as do `-` and `+`. `0` shows everything. Drag, or press Shift and an arrow, to pan.
-    - Arrows go to a node, port or edge. Enter opens its drawer, and Escape closes that.
-    - `/` finds a node by name or kind. `c` folds or unfolds a part, parallel branches or a chain.
-
-    Above 40 nodes, parts begin folded. If more than 40 cards are left, so do six or more parallel branches of the same
-    size, and then chains of three or more steps. A folded card shows its worst node. The node at which the run fails is
-    unfolded. Without a bottleneck, the darkest edge has the most items.
-
-    In the tabs, click a title to sort, and type words to filter. Arrows move between tabs and rows, and Enter chooses a
-    row. Click an event for its whole message. In Charts, type the names of nodes to draw them, and drag to zoom. Hover
-    over a shortened text to see all of it. Of all keys, only Ctrl+S (Cmd+S) reaches the notebook.
-
-    Limits:
-
-    - The tab Items gets at most 25 items four times a second. The first 1,000 characters of an item and the first 20
-      elements of a collection are shown and searched. A search takes at most a quarter of the run's time, and samples a
-      stream that is too fast for that. A run serves 16 such tabs at once.
-    - The tab Refused tells ten kinds of error apart, by class and line, and counts the rest as "other errors".
-    - Arguments are shown if the node keeps them as `self.name` or `self._name`. An attached run cannot be asked for
-      them after its end.
-    - The history has at most 4 MB, so above about 30 nodes some moments are left out.
-    - A report has rates over time only if a console or a record has them, and charts only with the extra `console`. A
-      chart has at most 6 lines or 15 bars; its tables have everything.
+    docs/reference/console.md shows its parts and keys, and `streamweave_lab.console` lists its limits.
     """
 
     _esm = assets.module()

@@ -251,7 +251,7 @@ def _nodes_table(status: Status, *, timed: bool) -> str:
 
 
 def _node_figures(node: NodeStatus, *, timed: bool) -> dict[str, str]:
-    figures = {"passed on": f"{(node.passed or 0) / node.judged:.1%}" if node.judged else ""}
+    figures = {"passed in all": f"{(node.passed or 0) / node.judged:.1%}" if node.judged else ""}
     if not timed:
         return figures | {"state": amount_text(node.state_keys or None, node.state_unit or "key")}
     for title, times in (("call, p50 / p99", node.call_duration), ("latency, p50 / p99", node.latency)):
@@ -270,7 +270,7 @@ def ports_table(status: Status) -> str:
             names = [node.name, node.kind] if is_first_row else ["", ""]
             counts = [f"{node.errors:,}", f"{node.late:,}", f"{node.dropped:,}"] if is_first_row else ["", "", ""]
             rows.append([*names, f"→ {port}" if direction == "in" else f"{port} →", f"{items:,}", *counts])
-    return table(["node", "kind", "port", "items", "errors", "late", "dropped"], rows, numbers_from=3)
+    return table(["node", "kind", "port", "items in all", "errors", "late", "dropped"], rows, numbers_from=3)
 
 
 def edges_table(status: Status) -> str:

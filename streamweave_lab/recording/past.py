@@ -1,4 +1,4 @@
-"""Choose the part of a graph's recorded history that a console shows on its time slider.
+"""Choose the part of a graph's recorded history that a console and a report get at once.
 
 The record may have hundreds of runs and many thousands of moments (a moment is a snapshot of a run's Status). That is
 too much to decode and send, so this picks some runs and some moments of each. It prefers what explains a crash: the

@@ -262,6 +262,8 @@ def read_record(store: Store | str | os.PathLike[str], graph: str | None = None)
     their median and 99th percentile. Most moments have only the newest checkpoint, but `last_status()` has the last 20.
     The record also contains failed items and samples. It stays when a run starts from scratch or from a savepoint.
 
+    A full record is thinned. It keeps the first moment of each incident, the one after each edit, and the peaks.
+
     Recording has these limits:
 
     - A record that cannot be written never harms the run, which reports `record.failed` once and keeps trying. The last

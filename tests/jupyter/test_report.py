@@ -10,9 +10,9 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import RunFailedError
+from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.frames import events, frame
 from streamweave_lab.jupyter.panels.settings_reader import reader_of
-from streamweave_lab.jupyter.report.charts import charts
 from streamweave_lab.jupyter.report.page import report_of
 from streamweave_lab.jupyter.report.series import series_of, smoothed
 from streamweave_lab.testing.loop import run_virtual
@@ -20,6 +20,7 @@ from tests.jupyter.incidents import incident
 from tests.jupyter.runs import HOSTILE, Limits, finished, sieve
 from tests.ops.metrics.signals import with_signals
 from tests.ops.metrics.test_prometheus import KEPT
+from tests.recording.night import record_two_days
 
 
 def test_rates_and_queues_are_read_from_the_frames():
@@ -75,8 +76,24 @@ def test_the_charts_of_console_and_report_mark_each_change_with_what_it_changed(
     status, frames = run_virtual(main())
     changes = [entry["change"] for entry in events(status.events) if "change" in entry]  # one was refused
     assert changes == ["rollback, call.concurrency: 8 → 2", "call.concurrency: 2 → 8"]
-    _, (_, drawn) = charts(status, frames)
-    assert json.dumps(changes[::-1]) in drawn
+    feed = Feed()
+    feed.history = frames
+    assert json.dumps(changes[::-1]) in report_of(replace(reader_of(finished()).read(), status=status), feed).decode()
+
+
+def test_the_report_of_a_record_lists_old_edits_among_the_incidents_and_marks_both(tmp_path):
+    report = sw.open_record(record_two_days(tmp_path / "store")).report(tmp_path / "run.html").read_text("utf-8")
+    text, _, scripts = report.partition("<script")
+    rows = ("rows is silent", "read refuses &lt;b&gt;every&lt;/b&gt; item", "limit: 1 → 40, by anna")
+    assert sorted(rows, key=text.index) == [*rows]
+    assert json.dumps(["limit: 1 → 40"]) in scripts
+    assert json.dumps(["Silent source: rows", "Refused items: read"]) in scripts
+
+
+def test_the_report_of_a_quiet_run_has_no_empty_history_or_failures(tmp_path):
+    run = sw.Graph("g", sw.Replay("ones", [1]) >> sw.Count("count")).run_to_end()
+    report = run.report(tmp_path / "run.html").read_text("utf-8")
+    assert [f'id="{name}"' in report for name in ("history", "failures", "account")] == [False, False, True]
 
 
 def test_the_report_of_a_failed_run_shows_only_what_redact_allows(tmp_path):

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import weakref
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -22,7 +23,7 @@ from streamweave_lab.engine.protocol import Run
 from streamweave_lab.engine.questions.incidents import IncidentsQuestion
 from streamweave_lab.engine.questions.routing import ask_run
 from streamweave_lab.errors import RemoteError
-from streamweave_lab.status.document import Status
+from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.incidents.incident import IncidentStatus
 
 _OLD_RELEASE_NOTE = (
@@ -43,6 +44,8 @@ class Reading:
     """What is missing, and why."""
     incidents: Sequence[IncidentStatus] = ()
     """With the ended ones. Only a report has them."""
+    edits: Sequence[EventStatus] = ()
+    """The events of the last week that have changed settings or code. Only a report has them."""
 
 
 class SettingsReader:
@@ -73,15 +76,17 @@ class SettingsReader:
         return Reading(status, with_tuning(form, status.tunable, sources), self._versions, note)
 
     def read_for_report(self) -> Reading:
-        """Return the same as `read`, with all incidents if the run can tell them. That may take another 10 s."""
+        """Return the same as `read`, with all incidents and edits if the run can tell them. Each may take 10 s."""
         reading, run = self.read(), self.run()
-        is_stuck = self._is_remote and run is not None and asyncio._get_running_loop() is run.loop
-        if run is None or is_stuck or reading.status.stale_seconds is not None:
+        is_stale = reading.status.stale_seconds is not None
+        if run is None or (self._is_remote and (is_stale or asyncio._get_running_loop() is run.loop)):
             return reading
-        try:
-            return replace(reading, incidents=ask_run(run, IncidentsQuestion()).result(_REMOTE_SECONDS))
-        except (RemoteError, TimeoutError):  # its process is gone, or has an older release
-            return reading
+        with suppress(RemoteError, TimeoutError):  # its process is gone, or has an older release
+            if not is_stale:
+                reading = replace(reading, incidents=ask_run(run, IncidentsQuestion()).result(_REMOTE_SECONDS))
+            if archive := getattr(run, "_archive", lambda: None)():  # a user's own Run has none
+                reading = replace(reading, edits=archive.timeline().result(_REMOTE_SECONDS).edits)
+        return reading
 
     def _form_of_config(self, status: Status) -> tuple[Form, str]:
         """Return the form without the arguments of nodes, and a note on what is missing."""

@@ -18,16 +18,18 @@ from bokeh.plotting import figure
 
 from streamweave_lab.jupyter.assets import bokeh_library
 from streamweave_lab.jupyter.charts.canvas import COLOURS, GREY
+from streamweave_lab.jupyter.incidents import title_of
 from streamweave_lab.jupyter.report.markup import Html, note, tag
 from streamweave_lab.jupyter.report.series import Series, joined, series_of, smoothed, window_for
 from streamweave_lab.showing import cut_to, duration
-from streamweave_lab.status.document import Status, item_count
+from streamweave_lab.status.document import EventStatus, Status, item_count
 from streamweave_lab.status.findings import change_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from streamweave_lab.jupyter.earlier_runs import KeptRun
+    from streamweave_lab.status.incidents.incident import IncidentStatus
 
 _LINE_COLOURS = COLOURS[:8]
 _MOST_LINES = 6
@@ -39,13 +41,22 @@ _PEAKS = "Peak of each queue, % of capacity"
 _NO_RATES = "There are no rates over time: they are recorded only once a console has shown the run for some seconds."
 
 
-def charts(status: Status, frames: Sequence[bytes], earlier: Sequence[KeptRun] = ()) -> tuple[list[Html], list[str]]:
+def charts(
+    status: Status,
+    frames: Sequence[bytes],
+    earlier: Sequence[KeptRun] = (),
+    incidents: Sequence[IncidentStatus] = (),
+    edits: Sequence[EventStatus] = (),
+) -> tuple[list[Html], list[str]]:
     """Return the HTML with an empty element for each chart, and the scripts that draw into these, BokehJS first."""
     # `last` is the final Status of an earlier run, and `history` has its frames.
     runs = [*(series_of(run.last, tuple(run.history)) for run in earlier), series_of(status, frames)]
     series, window = joined(runs), window_for(runs)
-    changes = _changes([*(run.last for run in earlier), status])
-    over_time = list(_over_time(series, changes, window)) if len(series.times) > 1 else []
+    changes = {each.started_at: "restart" for each in (*(run.last for run in earlier), status) if each.started_at}
+    changes |= {edit.at: change_of(edit) or "" for edit in edits}
+    over_time = (
+        list(_over_time(series, dict(sorted(changes.items())), incidents, window)) if len(series.times) > 1 else []
+    )
     placeholders, bokeh_items = [], []
     for i, (title, chart) in enumerate([*over_time, *_totals(status)]):
         wide = "wide" if i < len(over_time) else ""
@@ -54,9 +65,8 @@ def charts(status: Status, frames: Sequence[bytes], earlier: Sequence[KeptRun] =
         bokeh_items.append({**json_item(chart), "target_id": f"chart-{i}"})
     library = bokeh_library().decode()
     data = json.dumps(bokeh_items).replace("<", "\\u003c")  # "</script>" in a name must not end the script
-    gaps = "A gap in the lines is a restart. " if earlier else ""
     smoothing = f"Lines are smoothed over {duration(window)}; the faint ones are as measured. " if window else ""
-    hint = f"{smoothing}{gaps}An upright line marks a change of the settings. Click a name to hide its line."
+    hint = f"{smoothing}A band is an incident, and an upright line an edit or a restart. Click a name to hide its line."
     parts = [
         note(hint if over_time else _NO_RATES),
         tag("noscript", "The charts need JavaScript. Their totals are also in the account below."),
@@ -84,13 +94,9 @@ def _colours(names: Sequence[str], known: dict[str, str]) -> dict[str, str]:
     return colours
 
 
-def _changes(runs: Sequence[Status]) -> dict[float, str]:
-    """Return what was changed in the configuration, by wall time, oldest first."""
-    events = (event for status in runs for event in reversed(status.events))
-    return {event.at: change for event in events if (change := change_of(event)) is not None}
-
-
-def _over_time(series: Series, changes: Mapping[float, str], window: int) -> Iterator[tuple[str, Any]]:
+def _over_time(
+    series: Series, changes: Mapping[float, str], incidents: Sequence[IncidentStatus], window: int
+) -> Iterator[tuple[str, Any]]:
     """Yield the title and the figure of each line chart. Lines that are always 0 are left out, except for rates."""
     values_by_title = {
         "Items per second": series.rates,
@@ -108,6 +114,7 @@ def _over_time(series: Series, changes: Mapping[float, str], window: int) -> Ite
             names, title_suffix = _largest(totals, _MOST_LINES)
             chart = _lines(series.times, {name: lines[name] for name in names}, _colours(names, known), window)
             _mark(chart, {at: change for at, change in changes.items() if at >= series.times[0]}, series.times)
+            _shade(chart, incidents, series.times)
             yield title + title_suffix, chart
 
 
@@ -148,8 +155,10 @@ def _lines(times: list[float], lines: Mapping[str, list[float]], colours: Mappin
         means.append(chart.line("x", "mean", line_width=2, hover_line_width=3.5, muted_alpha=0.2, **look))
     tips = [("name", "$name"), ("time", "@x{%T}"), ("measured", "@y{0,0.[00]}")]
     chart.add_tools(HoverTool(tooltips=tips, formatters={"@x": "datetime"}, renderers=means))
-    time_formats: dict[str, Any] = dict.fromkeys(("seconds", "minsec", "minutes", "hourmin", "hours"), "%T")
-    chart.xaxis.formatter = DatetimeTickFormatter(milliseconds="%T.%1N", **time_formats)
+    time_formats: dict[str, Any] = dict.fromkeys(("seconds", "minsec", "minutes", "hourmin"), "%T")
+    chart.xaxis.formatter = DatetimeTickFormatter(
+        milliseconds="%T.%1N", hours="%m-%d %H:%M", days="%m-%d", **time_formats
+    )
     chart.yaxis.formatter = NumeralTickFormatter(format="0,0.[00]")
     chart.y_range.start = 0
     chart.xgrid.visible = False
@@ -170,6 +179,19 @@ def _mark(chart: Any, changes: Mapping[float, str], times: list[float]) -> None:
             # PlainText, because Bokeh would take a user's "$$" for the start of a formula.
             label = Label(x=1000 * at, y=4, x_offset=4, y_units="screen", text=PlainText(text=text), **style)
             chart.add_layout(label)
+
+
+def _shade(chart: Any, incidents: Sequence[IncidentStatus], times: list[float]) -> None:
+    """Draw a band for each incident, which is named on hover. As in the console, only open trouble is orange."""
+    shown = [each for each in incidents if each.began <= times[-1] and (each.ended or times[-1]) >= times[0]]
+    bands = {
+        "began": [1000 * max(each.began, times[0]) for each in shown],
+        "ended": [1000 * min(each.ended or times[-1], times[-1]) for each in shown],
+        "colour": ["darkorange" if each.ended is None and each.is_alarming else GREY for each in shown],
+        "incident": [*map(title_of, shown)],
+    }
+    strips = chart.vstrip("began", "ended", source=ColumnDataSource(bands), color="colour", alpha=0.2, level="underlay")
+    chart.add_tools(HoverTool(tooltips=[("incident", "@incident")], renderers=[strips]))
 
 
 def _bars(values: Mapping[str, float]) -> Any:

@@ -24,7 +24,9 @@ from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.panels.settings_reader import Reading, reader_of
 from streamweave_lab.jupyter.report import sections, signals
 from streamweave_lab.jupyter.report.markup import Html, note, tag
-from streamweave_lab.status.document import Status
+from streamweave_lab.status.document import EventStatus, Status
+from streamweave_lab.status.findings import change_of
+from streamweave_lab.status.incidents.incident import IncidentStatus
 
 FEEDS: WeakKeyDictionary[Run, Feed] = WeakKeyDictionary()
 """The Feed of each run that has a console, and of each recorded run that was opened."""
@@ -45,13 +47,17 @@ def report_of(reading: Reading, feed: Feed | None = None) -> bytes:
     """Return a report as HTML in UTF-8. With a `feed`, it also has charts over time, and the runs before."""
     status, feed = reading.status, feed or Feed()
     earlier = feed.earlier  # the runs before this one; `feed.left_out` counts those that are not kept
-    charts, scripts = _charts(status, tuple(feed.history), earlier)
+    # The feed knows earlier runs without a store too. Of two entries on one incident, the later is the newer.
+    incidents = [*{each.id: each for each in (*feed.incidents, *reading.incidents, *status.incidents)}.values()]
+    events = (*reading.edits, *(event for run in earlier for event in run.last.events), *status.events)
+    edits = [*{event.at: event for event in events if change_of(event) is not None}.values()]
+    charts, scripts = _charts(status, tuple(feed.history), earlier, incidents, edits)
     ends = [run.shown_end() for run in earlier]  # how each has ended
     parts: dict[str, Iterable[Html]] = {}
     if earlier:
         parts["Runs"] = sections.earlier_runs(earlier, feed.left_out)
     parts |= {
-        "Incidents": [*sections.ended_incidents(reading.incidents or feed.incidents)],
+        "History": [*sections.history(incidents, edits)],
         "Graph": sections.graph(status),
         "Failures": sections.failures(status),
         "Charts": charts,
@@ -80,11 +86,17 @@ def report_of(reading: Reading, feed: Feed | None = None) -> bytes:
     return page.encode(errors="backslashreplace")
 
 
-def _charts(status: Status, frames: Sequence[bytes], earlier: Sequence[KeptRun]) -> tuple[Iterable[Html], list[str]]:
+def _charts(
+    status: Status,
+    frames: Sequence[bytes],
+    earlier: Sequence[KeptRun],
+    incidents: Sequence[IncidentStatus],
+    edits: Sequence[EventStatus],
+) -> tuple[Iterable[Html], list[str]]:
     """Return the charts and their scripts. A report is wanted when things go wrong, so it also works without Bokeh."""
     try:
         with needing("a report with charts", "console"):
             from streamweave_lab.jupyter.report.charts import charts
     except MissingExtraError as error:
         return [note(f"There are no charts: {error}")], []
-    return charts(status, frames, earlier)
+    return charts(status, frames, earlier, incidents, edits)

@@ -18,7 +18,7 @@ from streamweave_lab.showing import duration, how_many, instant, raised_where
 from streamweave_lab.status.document import findings_clause, shards_text
 from streamweave_lab.status.ending import dropped_at_end, ending
 from streamweave_lab.status.explain import QUESTIONS, explain
-from streamweave_lab.status.findings import alarming_roots
+from streamweave_lab.status.findings import alarming_roots, change_of
 from streamweave_lab.status.incidents.standing import incidents_of
 from streamweave_lab.status.incidents.texts import mute_text
 from streamweave_lab.status.losses import total_of
@@ -92,11 +92,11 @@ def _signals(status: Status) -> Iterator[Html]:
             yield tag("article", *parts, class_=f"incident {tone_of(each)}")
 
 
-def ended_incidents(incidents: Iterable[IncidentStatus]) -> Iterator[Html]:
-    """Yield a table of those that have ended, if there are any."""
+def history(incidents: Iterable[IncidentStatus], edits: Iterable[EventStatus]) -> Iterator[Html]:
+    """Yield one table of the edits and of the incidents that have ended, if there are any."""
     rows = [
         (
-            time_cell(each.began),
+            each.began,
             duration(max(0.0, each.ended - each.began)),
             each.severity,
             title_of(each),
@@ -107,9 +107,16 @@ def ended_incidents(incidents: Iterable[IncidentStatus]) -> Iterator[Html]:
         for each in incidents
         if each.ended is not None
     ]
+    rows += [(each.at, "", "edit", "", _edit_text(each), "", "") for each in edits]
     if rows:
-        head = ("Began", "Lasted", "Severity", "Root", "What", "Effects", "Runbook")
-        yield table("The incidents that have ended, newest first", head, rows)
+        head = ("Began", "Lasted", "Kind", "Root", "What", "Effects", "Runbook")
+        newest_first = ((time_cell(at), *cells) for at, *cells in sorted(rows, reverse=True))
+        yield table("Edits, and the incidents that have ended, newest first", head, newest_first)
+
+
+def _edit_text(edit: EventStatus) -> str:
+    what = edit.message if edit.event == "run.changed" else change_of(edit)
+    return f"{what}{f', by {edit.by}' if edit.by else ''}{f' ({edit.why})' if edit.why else ''}"
 
 
 def _last_bad_end(ends: Sequence[ShownEnd]) -> Iterator[Html]:
@@ -152,11 +159,11 @@ def _main_numbers(status: Status) -> Iterator[tuple[str, str]]:
     yield "Uptime", duration(status.uptime)
     yield "From sources", f"{sum(node.sent for node in nodes if node.role == 'source'):,}"
     yield "Into sinks", f"{sum(sum(node.items_in.values()) for node in nodes if node.role == 'sink'):,}"
-    yield "Refused", f"{sum(node.errors for node in nodes):,}"
-    yield "Late", f"{sum(node.late for node in nodes):,}"
+    yield "Errors in all", f"{sum(node.errors for node in nodes):,}"
+    yield "Late in all", f"{sum(node.late for node in nodes):,}"
     if partly_late := sum(node.partly_late or 0 for node in nodes):
         yield "Partly late", f"{partly_late:,}"
-    yield "Dropped", f"{total_of(status.losses):,}"
+    yield "Dropped in all", f"{total_of(status.losses):,}"
     if status.frontier is not None:
         yield "Frontier", instant(status.frontier)  # the event time up to which no more items are expected
     if checkpoint := status.checkpoint:
@@ -180,7 +187,7 @@ def failures(status: Status) -> list[Html]:
         if node.restarts:
             parts.append(tag("p", f"{node.name} was restarted {how_many(node.restarts, 'time')}."))
         parts += _refusals(node)
-    return parts or [note("No item was refused, and the latest events have no error.")]
+    return parts
 
 
 def _failure(event: EventStatus) -> Html:

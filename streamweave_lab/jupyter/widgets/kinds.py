@@ -86,7 +86,10 @@ class Frontier(_WithTable):
 
 
 class Nodes(SingleWidget):
-    """Shows the table of a run's nodes. A click on one shows it in each `Diagram` of the run. See `SingleWidget`."""
+    """Shows the table of a run's nodes, with the switch of modes. See `SingleWidget`.
+
+    A click on a node shows it in each `Diagram` of the run.
+    """
 
     _kind = "Nodes"
 
@@ -98,7 +101,7 @@ class Nodes(SingleWidget):
 
 
 class Diagram(SingleWidget):
-    """Shows the live graph of a run, and the drawer of the node that is chosen. See `SingleWidget`."""
+    """Shows the live graph of a run, the switch of modes, and the chosen node's drawer. See `SingleWidget`."""
 
     _kind = "Diagram"
 

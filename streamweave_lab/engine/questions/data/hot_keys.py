@@ -1,4 +1,4 @@
-"""The question behind `run.hot_keys(node)` and the console's tab Hot keys.
+"""The question behind `run.hot_keys(node)` and the hot keys in the console's tab Data.
 
 The keys are seen on the edges that end at the node. On workers these are behind the exchange, so each shard sees
 exactly the keys that it has.
