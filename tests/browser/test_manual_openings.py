@@ -6,7 +6,7 @@ from tests.browser.lab import Lab
 from tests.manual.blocks import blocks_of
 
 SHOWN = {
-    "console": ("Ready", "sensors", "8,640 in all", "stats", "Settings"),
+    "console": ("Ready", "sensors", "of 8,640", "stats", "Settings"),
     "charts": ("864 rows", "run ended"),
     "widgets": ("Ready", "items/s", "Bottleneck", "even"),
 }

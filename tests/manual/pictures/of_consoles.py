@@ -2,10 +2,13 @@
 
 import json
 import secrets
+import subprocess
+import sys
 
-from tests.browser.cells import live, open_tab
+from tests.browser.cells import MODES, live, open_drawer_tab, open_tab, switch_to
 from tests.browser.drawer.test_data import CELL
 from tests.browser.test_single_widgets import wall_display
+from tests.manual.blocks import ROOT
 from tests.manual.pictures.saving import open_notebook, run, save
 
 SHOP = """
@@ -71,7 +74,15 @@ await asyncio.sleep(5)
 await run.suspend()
 graph.start(store="plant.db", resume=True, checkpoint_every=10)
 """
-PLANT_TABS = ("Ports", "Backpressure", "Progress", "Checkpoints", "Servers", "Events", "Runs", "Settings")
+DRAWER_TABS = {"Problems": "parse_order", "State": "per_10s", "Speed": "fraud_score", "Code": "fraud_score"}
+"""The node of the shop that has something to show in each."""
+
+RECORD = """
+import pathlib, sys
+from tests.benchmarks.jupyter.week import HOUR, record
+
+record(pathlib.Path(sys.argv[1]), 47 * HOUR)
+"""
 
 ON_WORKERS = """
 import streamweave_lab as sw
@@ -119,10 +130,17 @@ def shop(lab):
     book, console = _started(lab, SHOP)
     console.locator(".sw-node[data-name='dedup_orders'][data-trouble]").wait_for(timeout=300_000)
     save("console", console, down_to=console.locator(".sw-graph"))
-    _save_tabs(console, ("Nodes", "Charts"))
+    _save_tabs(console, ("Nodes",))
+    open_tab(console, "Graph")
     console.locator(".sw-node[data-name='fraud_score']").click()
     console.locator(".sw-drawer-items tbody tr").nth(5).wait_for()
     save("drawer", console.locator(".sw-drawer"))
+    for tab, node in DRAWER_TABS.items():
+        console.get_by_role("button", name="Close", exact=True).click()
+        console.locator(f".sw-node[data-name='{node}']").click()
+        open_drawer_tab(console, tab)
+        book.page.wait_for_timeout(3000)
+        save(f"drawer-{tab.lower()}", console.locator(".sw-drawer"))
     book.page.locator(".sw-lab-light").click()
     book.page.wait_for_timeout(11_000)  # the panel's rate is a mean over 10 s
     save("side-panel", book.page.locator(".sw-lab-panel"), down_to=book.page.locator(".sw-lab-run").last)
@@ -132,8 +150,30 @@ def shop(lab):
 def plant(lab):
     """A resumed run with a server, a store and a slow step."""
     book, console = _started(lab, PLANT)
-    book.page.wait_for_timeout(30_000)  # for some checkpoints
-    _save_tabs(console, PLANT_TABS)
+    book.page.wait_for_timeout(30_000)  # until it has found its bottleneck
+    for mode in MODES:
+        switch_to(console, mode)
+        book.page.wait_for_timeout(1000)
+        save(f"mode-{mode.lower()}", console.locator(".sw-tabs").first)
+    _save_tabs(console, ("Settings",))
+    book.shut_down()
+
+
+def two_days(lab):
+    """The record of two days with three incidents. Recording them in virtual time takes some minutes."""
+    subprocess.run([sys.executable, "-c", RECORD, lab.root / "payments"], cwd=ROOT, check=True)
+    book = open_notebook(lab, ["import streamweave_lab as sw\nsw.open_record('payments')"])
+    run(book, 0)
+    console = book.cell(0).locator(".sw-console")
+    _save_tabs(console, ("History",))
+    switch_to(console, "24 h")
+    save("timeline", console.locator(".sw-timeline"))
+    switch_to(console, "7 d")
+    console.locator(".sw-happenings [data-kind=incident] [data-do=visit]").last.click()
+    console.get_by_text("This is the past").wait_for()
+    open_tab(console, "Graph")
+    book.page.wait_for_timeout(1000)
+    save("past", console)
     book.shut_down()
 
 
@@ -171,8 +211,9 @@ def wall(lab):
 
 
 SCENES = {
-    ("console", "tab-nodes", "tab-charts", "drawer", "side-panel"): shop,
-    tuple(f"tab-{tab.lower()}" for tab in PLANT_TABS): plant,
+    ("console", "tab-nodes", "drawer", *(f"drawer-{tab.lower()}" for tab in DRAWER_TABS), "side-panel"): shop,
+    ("tab-settings", *(f"mode-{mode.lower()}" for mode in MODES)): plant,
+    ("timeline", "past", "tab-history"): two_days,
     ("tab-shards",): on_workers,
     ("data",): changed_data,
     ("wall",): wall,

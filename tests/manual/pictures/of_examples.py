@@ -19,8 +19,7 @@ def take(blocks, lab):
             book.show(cell)
             book.page.wait_for_timeout(1000 * SECONDS.get(name, 5))  # the figures and lines need a past
             output = book.cell(cell).locator(".jp-OutputArea-executeResult .jp-OutputArea-output").last
-            is_console = output.locator(".sw-tabrow").count()
-            save(name, output, output.locator(".sw-tabrow").last if is_console else None)
+            save(name, output)
     book.shut_down()
 
 
