@@ -584,9 +584,9 @@ t.top=Math.max(t.top,s),t.bottom=Math.min(t.bottom,o)}return t}var ui=class{cons
 sin"])addEventListener(s,()=>this.update(),n)}drawer;lift=0;isAbove=!1;listening=new AbortController;open(t){this.isAbove=!0,this.update(),t.scrollIntoView({block:"nearest"})}update(){let{drawer:t}=this,
 n=t.parentElement;if(t.hidden||!n)return;let{top:s,height:o}=t.getBoundingClientRect(),i={top:n.querySelector(":scope > .sw-tabs > .sw-tabrow")?.getBoundingClientRect().bottom??n.getBoundingClientRect().
 top,bottom:s+this.lift},l=Jb(t),a=Zb(n,l.bottom-l.top-o-Ll)??{top:i.top,bottom:i.top},c=Yb({view:l,drawing:i,node:a,height:o},this.isAbove);this.isAbove=c<a.top,this.lift=Math.round(i.bottom-c),Ne(t,"\
-top",`${-this.lift}px`),L(t,"data-lifted",this.lift>0)}close(){this.listening.abort()}};function Zb(e,t){let s=[...e.querySelectorAll(".sw-drawing [aria-pressed=true], .sw-drawing :focus-visible, tr[a\
-ria-current]")].map(o=>o.getBoundingClientRect()).filter(({width:o})=>o>0);return s.length?{top:Math.min(...s.map(({top:o})=>o)),bottom:Math.max(...s.map(({top:o,bottom:r})=>Math.min(r,o+Math.max(t,Kb))))}:
-null}var Qb=[3,10,30];function Xb({file:e,line:t,function:n,is_exact:s}){return t?`${e}, line ${t}${s?"":" or just before"}, in ${n}`:s?"outside your code":"outside your code, or at the end of your functio\
+top",`${-this.lift}px`),L(t,"data-lifted",this.lift>0)}close(){this.listening.abort()}};function Zb(e,t){let s=[...e.querySelectorAll(".sw-drawing [aria-pressed=true], tr[aria-current], :is(.sw-drawin\
+g, :scope > .sw-tabs > section) :focus-visible")].map(o=>o.getBoundingClientRect()).filter(({width:o})=>o>0);return s.length?{top:Math.min(...s.map(({top:o})=>o)),bottom:Math.max(...s.map(({top:o,bottom:r})=>Math.
+min(r,o+Math.max(t,Kb))))}:null}var Qb=[3,10,30];function Xb({file:e,line:t,function:n,is_exact:s}){return t?`${e}, line ${t}${s?"":" or just before"}, in ${n}`:s?"outside your code":"outside your code, or at the end of your functio\
 n"}function ey(e){let t=p("span",{class:"sw-profile-bar"});Ne(t,"width",`${100*e.share}%`);let n=e.waits?"awaits at ":"",s=e.calls&&` \u2192 ${e.calls}`,o=`${n}${Xb(e)}${s}`;return p("li",{},p("strong",
 {},Me(e.share)),p("div",{},e.text&&p("div",{class:"sw-drawer-code"},e.text),p("span",{class:"sw-drawer-when"},o),t))}function Hp(e,t){let n=p("select",{"aria-label":"Length of the profile"});n.append(
 ...Qb.map(u=>p("option",{value:u},`for ${u} s`)));let s=p("p",{role:"status"}),o=p("ol",{class:"sw-drawer-list","aria-label":`Lines of ${t}`}),r=!1,i="",l=({found:u,reason:d})=>{r=!1,i=u?u.summary:`${t}\

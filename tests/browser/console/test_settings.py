@@ -74,8 +74,8 @@ def test_a_node_is_tuned_in_its_drawer_and_with_a_setting_in_the_tab(lab: Lab) -
     book = lab.open([SHOP], height=1700)
     book.run(0)
     console = live(book)
-    drawer, tab = console.locator(".sw-drawer"), open_tab(console, "Settings")
     console.locator(".sw-node[data-name='tax']").click()
+    drawer, tab = console.locator(".sw-drawer"), open_tab(console, "Settings")
     drawer.get_by_role("button", name="concurrency 4").click()
     expect(drawer.get_by_role("textbox", name="concurrency")).to_be_focused()
     drawer.get_by_role("textbox", name="concurrency").fill("16")
@@ -98,6 +98,7 @@ def test_a_node_is_tuned_in_its_drawer_and_with_a_setting_in_the_tab(lab: Lab) -
     assert findings(book.page, ".sw-console") == []
     drawer.get_by_role("button", name="Undo").click()
     expect(tab.get_by_role("textbox", name="lag")).to_have_value("2min")
+    open_tab(console, "Graph")
     console.locator(".sw-node[data-name='valid']").click()
     drawer.get_by_role("button", name="least -50").wait_for()
     assert book.problems == []

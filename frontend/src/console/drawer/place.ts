@@ -87,7 +87,9 @@ export class Place {
 
 /** Return the span of what is chosen in the drawing or a table, and of the keyboard's focus. A long edge gets only `room`. */
 function keptClear(stage: Element, room: number): Span | null {
-  const kept = stage.querySelectorAll(".sw-drawing [aria-pressed=true], .sw-drawing :focus-visible, tr[aria-current]");
+  const kept = stage.querySelectorAll(
+    ".sw-drawing [aria-pressed=true], tr[aria-current], :is(.sw-drawing, :scope > .sw-tabs > section) :focus-visible",
+  );
   const boxes = [...kept].map((each) => each.getBoundingClientRect()).filter(({ width }) => width > 0); // not of a closed tab
   if (!boxes.length) return null;
   return {
