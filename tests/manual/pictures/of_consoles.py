@@ -23,7 +23,7 @@ async def feed(share):
             await asyncio.sleep(at - time.time())
         if dice.random() < share:
             price = "1,5" if dice.random() < 0.002 else "9.5"
-            yield {"id": n, "at": at, "basket": str(n) * 1000, "price": price}
+            yield {"id": n, "at": at, "price": price, "basket": str(n) * (1000 if price == "9.5" else 1)}
 
 async def score(row):
     await asyncio.sleep(0.02)
@@ -74,8 +74,6 @@ await asyncio.sleep(5)
 await run.suspend()
 graph.start(store="plant.db", resume=True, checkpoint_every=10)
 """
-DRAWER_TABS = {"Problems": "parse_order", "State": "per_10s", "Speed": "fraud_score", "Code": "fraud_score"}
-"""The node of the shop that has something to show in each."""
 
 RECORD = """
 import pathlib, sys
@@ -125,22 +123,29 @@ def _save_tabs(console, tabs):
         save(f"tab-{tab.lower()}", sheet.locator(".."))
 
 
+def _save_drawer(console, node, tab):
+    console.locator(f".sw-node[data-name='{node}']").click()
+    sheet = open_drawer_tab(console, tab)
+    console.page.wait_for_timeout(3000)
+    drawer = console.locator(".sw-drawer")
+    save(f"drawer-{tab.lower()}", drawer, down_to=sheet.locator("[data-section=Refused]") if tab == "Problems" else None)
+    drawer.get_by_role("button", name="Close", exact=True).click()
+
+
 def shop(lab):
     """A shop whose state grows without end, once the run has found that."""
     book, console = _started(lab, SHOP)
     console.locator(".sw-node[data-name='dedup_orders'][data-trouble]").wait_for(timeout=300_000)
+    book.page.wait_for_timeout(10_000)  # the incident's band needs a width
     save("console", console, down_to=console.locator(".sw-graph"))
+    open_tab(console, "Nodes").locator(".sw-opener").nth(1).click()
     _save_tabs(console, ("Nodes",))
     open_tab(console, "Graph")
     console.locator(".sw-node[data-name='fraud_score']").click()
     console.locator(".sw-drawer-items tbody tr").nth(5).wait_for()
     save("drawer", console.locator(".sw-drawer"))
-    for tab, node in DRAWER_TABS.items():
-        console.get_by_role("button", name="Close", exact=True).click()
-        console.locator(f".sw-node[data-name='{node}']").click()
-        open_drawer_tab(console, tab)
-        book.page.wait_for_timeout(3000)
-        save(f"drawer-{tab.lower()}", console.locator(".sw-drawer"))
+    for node, tab in (("parse_order", "Problems"), ("fraud_score", "Speed"), ("fraud_score", "Code")):
+        _save_drawer(console, node, tab)
     book.page.locator(".sw-lab-light").click()
     book.page.wait_for_timeout(11_000)  # the panel's rate is a mean over 10 s
     save("side-panel", book.page.locator(".sw-lab-panel"), down_to=book.page.locator(".sw-lab-run").last)
@@ -155,6 +160,7 @@ def plant(lab):
         switch_to(console, mode)
         book.page.wait_for_timeout(1000)
         save(f"mode-{mode.lower()}", console.locator(".sw-tabs").first)
+    _save_drawer(console, "means", "State")
     _save_tabs(console, ("Settings",))
     book.shut_down()
 
@@ -165,7 +171,9 @@ def two_days(lab):
     book = open_notebook(lab, ["import streamweave_lab as sw\nsw.open_record('payments')"])
     run(book, 0)
     console = book.cell(0).locator(".sw-console")
-    _save_tabs(console, ("History",))
+    history = open_tab(console, "History")
+    book.page.wait_for_timeout(3000)
+    save("tab-history", history.locator(".."), down_to=history.locator(".sw-timed > div").first)
     switch_to(console, "24 h")
     save("timeline", console.locator(".sw-timeline"))
     switch_to(console, "7 d")
@@ -211,8 +219,8 @@ def wall(lab):
 
 
 SCENES = {
-    ("console", "tab-nodes", "drawer", *(f"drawer-{tab.lower()}" for tab in DRAWER_TABS), "side-panel"): shop,
-    ("tab-settings", *(f"mode-{mode.lower()}" for mode in MODES)): plant,
+    ("console", "tab-nodes", "drawer", "drawer-problems", "drawer-speed", "drawer-code", "side-panel"): shop,
+    ("tab-settings", "drawer-state", *(f"mode-{mode.lower()}" for mode in MODES)): plant,
     ("timeline", "past", "tab-history"): two_days,
     ("tab-shards",): on_workers,
     ("data",): changed_data,
