@@ -17,7 +17,7 @@ from streamweave_lab.status.older import completed
 from streamweave_lab.status.run_end import RunEnd
 
 WEEK_SECONDS = 7 * 86_400
-_WIDTHS = ((600, 2.5), (3600, 12.0), (2 * 86_400, 300.0), (WEEK_SECONDS, 1200.0))
+_WIDTHS = ((600, 2.5), (3600, 12.0), (2 * 86_400, 300.0), (WEEK_SECONDS, 600.0))
 """Up to each age, how many seconds a point covers at most. So every span of the timeline has some hundred points."""
 _MOST_EDITS = 500
 _NODES_BEFORE = 1500

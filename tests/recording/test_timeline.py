@@ -96,7 +96,7 @@ def test_the_timeline_reaches_back_a_week_with_some_hundred_points_for_each_span
     assert (len(timeline.runs), sum(each.seconds for each in timeline.points)) == (1, WEEK_SECONDS)
     assert [each.at for each in timeline.edits] == [3 * DAY]
     for span in (HOUR, DAY, WEEK_SECONDS):
-        assert 250 < sum(each.at > now - span for each in timeline.points) < 1500
+        assert 250 < sum(each.at > now - span for each in timeline.points) < 2000
 
 
 def test_without_a_store_a_day_stays_within_its_memory(monkeypatch):

@@ -171,7 +171,7 @@ export class Chart implements Part {
     const { store } = this;
     const newest = Math.floor((store.timeline.seconds.at(-1)?.clock ?? 0) / (store.span / BINS));
     const shown = `${store.seconds.at(-1)?.clock} ${newest} ${store.recordedPoints.length} ${store.endedIncidents.length}`;
-    const state = `${shown} ${this.width} ${this.ink} ${this.zoom} ${store.span} ${store.edition}`;
+    const state = `${shown} ${this.width} ${this.ink} ${this.zoom} ${store.span} ${store.edition} ${store.moment}`;
     if (state === this.drawn) return;
     this.drawn = state;
     const { moments, lines, peaks } = this.options.data(this.zoom);

@@ -40,7 +40,7 @@ def test_only_the_root_is_orange_and_its_line_has_the_edit_the_runbook_and_the_f
     for text in ("Trouble at ticks since", "by ben", "a_source_is_silent"):
         expect(line).to_contain_text(text)
     expect(line.get_by_text("gets <i>nothing</i>")).to_be_hidden()
-    line.get_by_text("and 1 more").click()
+    line.get_by_text("and 1 change").click()
     expect(line.get_by_text("gets <i>nothing</i>")).to_be_visible()
     line.get_by_role("link", name="ticks").first.click()
     expect(page.find(".sw-drawer-found:visible")).to_contain_text(SILENT.sentence)
@@ -82,7 +82,7 @@ def test_the_worst_incident_takes_two_lines_and_the_rest_unfolds_by_key(page):
     wordy = replace(SILENT, sentence="ticks has sent nothing" + ", and nothing" * 40)
     page.open(having(wordy, CHANGE, replace(CHANGE, id="another")))
     lines, more = page.find(".sw-incident"), page.find("[data-do=more-incidents]:visible")
-    assert (lines.count(), more.inner_text()) == (1, "and 2 more")
+    assert (lines.count(), more.inner_text()) == (1, "and 2 changes")
     assert lines.bounding_box()["height"] <= 48
     more.press("Enter")
     assert (lines.count(), more.get_attribute("aria-expanded")) == (3, "true")

@@ -115,7 +115,7 @@ def test_dragging_keeps_one_question_under_way_and_a_late_answer_does_not_undo_t
     assert not night.find(".sw-then").is_visible()
 
 
-def test_a_day_has_yesterdays_curve_and_the_span_grows_to_reach_a_moment(night: BarePage) -> None:
+def test_a_day_has_yesterdays_curve_and_a_short_span_zooms_in_on_the_past(night: BarePage) -> None:
     chosen = ".sw-timeline [aria-checked=true]"
     assert (night.text(chosen), night.find(".sw-yesterday").get_attribute("d")) == ("7 d", "")
     night.find(".sw-timeline [data-choice='24 h']").click()
@@ -124,11 +124,26 @@ def test_a_day_has_yesterdays_curve_and_the_span_grows_to_reach_a_moment(night: 
     charts = night.tab("History")
     charts.locator(".sw-happenings > [data-kind=edit] button").click()
     night.answer()
-    assert night.text(chosen) == "7 d"
+    assert night.text(chosen) == "24 h"
     marked = charts.locator("[aria-label^='Errors a second']").get_attribute("aria-label")
     assert ("refused items: read" in marked, "limit: 1 → 40" in marked) == (True, True)
-    night.find(".sw-timeline [data-choice='10 min']").click()
-    night.find(".sw-then").wait_for(state="hidden")
+    shown = shown_at(night)
+    night.find(".sw-timeline [data-choice='1 h']").click()
+    night.answer()
+    box = night.find(TRACK).bounding_box()
+    night.page.mouse.click(box["x"] + box["width"] - 1, box["y"] + 20)
+    night.answer()
+    assert HOUR / 4 < shown_at(night) - shown < HOUR
+    night.find("[data-do=live]").click()  # also while the pointer has come from the timeline
+    night.find(".sw-timeline").get_by_text("yesterday").wait_for()
+
+
+def test_an_open_drawer_does_not_cover_history(night: BarePage) -> None:
+    night.page.set_viewport_size({"width": 1200, "height": 560})
+    night.find(".sw-node").first.click()
+    night.find(".sw-drawer[data-lifted]").wait_for()
+    night.tab("History")
+    assert night.find(".sw-drawer[data-lifted]").count() == 0
 
 
 def test_a_moment_that_cannot_be_read_is_said_and_the_nearest_one_shown(night: BarePage) -> None:

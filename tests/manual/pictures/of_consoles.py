@@ -128,7 +128,9 @@ def _save_drawer(console, node, tab):
     sheet = open_drawer_tab(console, tab)
     console.page.wait_for_timeout(3000)
     drawer = console.locator(".sw-drawer")
-    save(f"drawer-{tab.lower()}", drawer, down_to=sheet.locator("[data-section=Refused]") if tab == "Problems" else None)
+    save(
+        f"drawer-{tab.lower()}", drawer, down_to=sheet.locator("[data-section=Refused]") if tab == "Problems" else None
+    )
     drawer.get_by_role("button", name="Close", exact=True).click()
 
 

@@ -53,6 +53,7 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
   const subscription = new Subscription(link);
   let shown = "";
   let seen = false;
+  let { tab } = selection;
   let sheet: Part | null = null;
   let opened: Selection["current"] = null;
   let opener: HTMLElement | null = null;
@@ -81,6 +82,9 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
   const subscribe = () => subscription.want(seen ? wanted : []);
   const update = () => {
     const { current } = selection;
+    // Lifted, it would cover a list that the user has just opened.
+    if (tab !== selection.tab) place.rests = selection.tab !== "Graph" && selection.tab !== "Nodes";
+    tab = selection.tab;
     const chosen = current ? `${current.kind} ${current.name} ${store.live.started} ${store.earlierRun?.at}` : "";
     const asksForTab = current !== opened && current?.tab;
     if (chosen !== shown || asksForTab) {

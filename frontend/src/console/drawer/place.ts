@@ -47,6 +47,8 @@ function viewOf(element: Element): Span {
 export class Place {
   private lift = 0;
   private isAbove = false;
+  /** True keeps it at home until the next choice. */
+  rests = false;
   private readonly listening = new AbortController();
 
   constructor(private readonly drawer: HTMLElement) {
@@ -57,6 +59,7 @@ export class Place {
   /** Place the drawer for a new choice. The page scrolls only as far as `inView` needs. */
   open(inView: Element): void {
     this.isAbove = true;
+    this.rests = false;
     this.update();
     inView.scrollIntoView({ block: "nearest" });
   }
@@ -73,7 +76,7 @@ export class Place {
     };
     const view = viewOf(drawer);
     const node = keptClear(stage, view.bottom - view.top - height - GAP) ?? { top: drawing.top, bottom: drawing.top };
-    const wanted = topOf({ view, drawing, node, height }, this.isAbove);
+    const wanted = this.rests ? drawing.bottom : topOf({ view, drawing, node, height }, this.isAbove);
     this.isAbove = wanted < node.top; // once it is below, scrolling does not make it jump back
     this.lift = Math.round(drawing.bottom - wanted);
     setStyle(drawer, "top", `${-this.lift}px`);

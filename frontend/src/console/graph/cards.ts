@@ -137,6 +137,7 @@ export function cardFigure(setting: Setting, index: number): CardFigure {
         refusals: reading || (hasFailed && (group || placed.style.notes === 1)) ? "" : refusalsText(),
         speed: reading ? said : rates.map((ports) => flow.short(ports)).join(" → "),
         work: reading && !hasFailed ? detail : work,
+        isChosen: Boolean(reading),
         isWorkNotable: hasFailed || Boolean(reading) || (tone !== "ok" && (state.cut || !(state.over || state.paused))),
       });
     },

@@ -24,6 +24,8 @@ export interface Facts {
   work: string;
   /** Whether `work` says more than the kind does. */
   isWorkNotable: boolean;
+  /** Whether the user has chosen this figure. If only one of the two fits, the mark then shows it. */
+  isChosen: boolean;
 }
 
 export function face({ shape, placed, lettering }: Setting, card: number) {
@@ -67,7 +69,8 @@ export function face({ shape, placed, lettering }: Setting, card: number) {
     const rest = room - SPACE - lettering.width(facts.speed, STRONG);
     const needsAll = facts.mark && !fits(facts.mark, 1.2 * rest);
     const others = [facts.refusals, facts.isWorkNotable ? facts.work : "", facts.matches, facts.kind];
-    const said = facts.mark || others.find((text) => text && fits(text, 1.12 * rest));
+    const mark = (needsAll && facts.isChosen && facts.speed) || facts.mark;
+    const said = mark || others.find((text) => text && fits(text, 1.12 * rest));
     lettering.write(speed, needsAll ? "" : facts.speed, STRONG, room);
     return lettering.write(note, said ?? "", NOTE, needsAll ? room : rest);
   };

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Moment } from "./moments.js";
-import { speedOf, speedText } from "./speed.js";
+import { speedOf, speedText, thinnedSpeed } from "./speed.js";
 
 function said(now: number, counter: (uptime: number) => number): string {
   const moments = Array.from({ length: now + 1 }, (_, uptime) => ({ uptime }) as Moment);
@@ -23,4 +23,12 @@ test("one item gives no rate, but its time", () => {
 test("a fast stream has stopped after a second, and a slow one after three of its gaps", () => {
   expect(said(21, (at) => 50 * Math.min(at, 20))).toBe("0/s");
   expect([32, 33].map((now) => said(now, (at) => Math.min(at, 20) / 4))).toEqual(["15/min", "0/s"]);
+});
+
+test("among thinned moments, a stream that has just stopped or begun has its new rate, and a slow one its mean", () => {
+  const rateOf = (...counts: number[]) => {
+    const moments = [0, 1000, 1992, 1999, 2000].map((uptime, i) => ({ uptime, at: counts[i] }) as Moment);
+    return thinnedSpeed(moments, ({ at }) => at).rate;
+  };
+  expect([rateOf(0, 4000, 7900, 7900, 7900), rateOf(0, 0, 0, 35, 40), rateOf(0, 2, 4, 4, 4)]).toEqual([0, 5, 0.002]);
 });

@@ -5,6 +5,7 @@ import { about, inSpan } from "../parts/format.js";
 import { growth, type Moment } from "./moments.js";
 
 export const FAST = 10; // items a second
+const FEW = 8; // items
 const STEADY = 3; // arrivals in a row
 const MOST_ARRIVALS = 11;
 /** A stream has stopped when it is quiet for so many of its longest recent gaps. */
@@ -37,12 +38,14 @@ export function speedOf(moments: Moment[], items: (moment: Moment) => number, pr
 
 /**
  * The rate at the last of some moments of a thinned record. They are too far apart to show a stream's gaps.
- * So it is that of the shortest span in which the stream would usually bring several items.
+ * So it is that of the shortest span in which the stream has brought several items, or usually would.
  */
 export function thinnedSpeed(moments: Moment[], items: (moment: Moment) => number): Speed {
   const usual = growth(moments, items, false);
   const last = moments[moments.length - 1];
-  const from = moments.findLastIndex(({ uptime }) => usual * (last.uptime - uptime) >= FAST);
+  const from = moments.findLastIndex(
+    (each) => Math.max(usual * (last.uptime - each.uptime), items(last) - items(each)) >= FEW,
+  );
   return { rate: growth(moments.slice(Math.max(0, from)), items, false), quiet: NaN };
 }
 

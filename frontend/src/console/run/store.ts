@@ -102,6 +102,7 @@ export class Store {
   private readonly decoder: Decoder;
   private readonly smooth: boolean;
   private readonly wired: Set<string>;
+  private windowEnd = Infinity;
   private chosenSpan: number | null = null;
   private before: { run: number; events: RunEvent[] } | null = null;
   private rated: Moment[] = [];
@@ -195,23 +196,32 @@ export class Store {
 
   /** How many seconds the timeline and the charts show. By default all that is known, of a live run up to a day. */
   get span(): number {
+    if (this.chosenSpan !== null) return this.chosenSpan;
     const now = this.now();
     const known = Math.min(now - this.knownSince - SMOOTH, this.recorded ? Infinity : SPANS["24 h"]);
-    const least = Math.max(this.chosenSpan ?? known, this.moment !== null && this.last ? now - this.last.clock : 0);
+    const least = Math.max(known, this.moment !== null && this.last ? now - this.last.clock : 0);
     return Object.values(SPANS).find((each) => each >= least) ?? SPANS["7 d"];
   }
 
-  /** A span that is too short for the moment that is shown leads back to the present. */
   setSpan(seconds: number): void {
     this.chosenSpan = seconds;
-    if (this.span > seconds) this.goTo(null);
-    else this.show();
+    this.windowEnd = Infinity;
+    this.show();
   }
 
   /** The wall times at which the timeline begins and ends. */
   window(): [from: number, to: number] {
-    const to = this.now();
+    const to = Math.min(this.now(), this.windowEnd);
     return [Math.min(Math.max(to - this.span, this.knownSince), to - LEAST_WINDOW), to];
+  }
+
+  /** Move the timeline to a moment that lies outside it. So a short span zooms in on the past. */
+  private follow(): void {
+    const shown = this.moment === null ? undefined : this.last?.clock;
+    const to = Math.min(this.now(), this.windowEnd);
+    if (shown === undefined) this.windowEnd = Infinity;
+    else if (shown > to || shown < to - this.span)
+      this.windowEnd = Math.max(shown, this.knownSince + this.span / 2) + this.span / 2;
   }
 
   /** Whether the run had ended at the moment that is shown. */
@@ -331,6 +341,7 @@ export class Store {
     this.flowing = lastOf(this.seconds, SECONDS_KEPT).filter(({ uptime }) => uptime >= (this.summary.resumed ?? 0));
     if (this.last && this.last.uptime !== this.flowing.at(-1)?.uptime) this.flowing.push(this.last);
     this.paced = lastOf(this.flowing, PACE_WINDOW);
+    this.follow();
     this.speeds.clear();
     this.version += 1;
     for (const listener of this.listeners) listener();

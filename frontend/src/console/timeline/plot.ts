@@ -1,7 +1,7 @@
 // The drawing of the timeline. It is made again at most once a second, and for a long span far more rarely.
 
 import { h, setAttribute, setStyle, setVisible, svg } from "../parts/dom.js";
-import { clock, inSpan } from "../parts/format.js";
+import { clock, counted, inSpan } from "../parts/format.js";
 import { type Happening, happeningsOf, marksBetween } from "../run/happenings.js";
 import { evenly, type Point, pointsOf } from "../run/points.js";
 import type { Store } from "../run/store.js";
@@ -33,7 +33,7 @@ export function plot(store: Store) {
   let bins: Point[] = [];
   let before: Point[] = [];
   let [from, to] = [0, 1];
-  let highest = 0;
+  let legend = "";
   let drawn: unknown[] = [];
   const share = (at: number) => Math.max(0, Math.min(1, (at - from) / (to - from)));
   const percent = (at: number) => `${(100 * share(at)).toFixed(2)}%`;
@@ -45,7 +45,7 @@ export function plot(store: Store) {
     before = store.span > DAY ? [] : evenly(points, from - DAY, to - DAY, BINS / 2);
     const most = (all: Point[], name: "rate" | "peak_rate") => Math.max(0, ...all.map((each) => each[name] || 0));
     const mean = Math.max(most(bins, "rate"), most(before, "rate"));
-    highest = Math.max(mean, Math.min(most(bins, "peak_rate"), HIGHEST_PEAK * mean));
+    const highest = Math.max(mean, Math.min(most(bins, "peak_rate"), HIGHEST_PEAK * mean));
     const place = (at: number, value: number) =>
       `${(WIDTH * share(at)).toFixed(1)} ${(HEIGHT * Math.max(0, 1 - value / (1.05 * highest || 1))).toFixed(1)}`;
     const path = (all: Point[], name: "rate" | "peak_rate", isFilled: boolean, shift = 0) =>
@@ -60,7 +60,11 @@ export function plot(store: Store) {
     setAttribute(area, "d", path(bins, "rate", true));
     setAttribute(peaks, "d", path(bins, "peak_rate", true));
     setAttribute(yesterday, "d", path(before, "rate", false, DAY));
-    marks.replaceChildren(...marksBetween(store, from, to).map(markOf));
+    const marked = marksBetween(store, from, to);
+    marks.replaceChildren(...marked.map(markOf));
+    const incidents = marked.filter(({ incident }) => incident).length;
+    const more = [incidents && counted(incidents, "incident"), before.some(({ seconds }) => seconds) && "┄ yesterday"];
+    legend = `throughput, 0 to ${inSpan(highest).join("/")}\n${more.filter(Boolean).join(" · ")}`.trim();
     ticks.replaceChildren(...ticksIn(from, to).map(([at, text]) => h("span", { style: `left: ${percent(at)}` }, text)));
   };
   const markOf = ({ kind, tone, at, until }: Happening) => {
@@ -81,8 +85,7 @@ export function plot(store: Store) {
       setVisible(cursor, shown !== null);
       if (shown !== null) setStyle(cursor, "left", percent(shown));
     },
-    legend: () =>
-      `0 to ${inSpan(highest).join("/")}${before.some(({ seconds }) => seconds) ? " · ┄ yesterday" : " throughput"}`,
+    legend: () => legend,
     rateAt: (at: number) => bins.find((bin) => bin.at >= at)?.rate ?? NaN,
     /** When the rate was highest within `reach` seconds of a time, if it stood out. */
     peakNear(at: number, reach: number): number | undefined {

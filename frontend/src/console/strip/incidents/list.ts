@@ -42,7 +42,16 @@ export function incidentList(link: Link, selection: Selection, showPlace: (name:
     lines = new Map(shown.map(({ id }) => [id, before.get(id) ?? incidentLine(link, write, follow, toggle)]));
     for (const [id, line] of before) if (!lines.has(id)) line.element.remove();
     for (const [i, line] of [...lines.values()].entries()) {
-      line.show(shown[i], isOpen, i ? null : foldedText(shown[0], all.length - shown.length));
+      line.show(
+        shown[i],
+        isOpen,
+        i
+          ? null
+          : foldedText(
+              shown[0],
+              all.filter((each) => !shown.includes(each)),
+            ),
+      );
       if (element.children[i] !== line.element) element.insertBefore(line.element, element.children[i] ?? null);
     }
     setAttribute(element, "data-open", isOpen);
@@ -53,7 +62,10 @@ export function incidentList(link: Link, selection: Selection, showPlace: (name:
   return { element, update };
 }
 
-function foldedText({ effects }: Incident, others: number): string {
-  if (others) return `and ${others} more`;
+function foldedText({ effects }: Incident, others: Incident[]): string {
+  // The pill does not count changes, so they are named apart.
+  const changes = others.filter(({ tone }) => tone === "change").length;
+  const parts = [others.length > changes && `${others.length - changes} more`, changes && counted(changes, "change")];
+  if (others.length) return `and ${parts.filter(Boolean).join(", ")}`;
   return effects.length ? counted(effects.length, "effect") : "Details";
 }
