@@ -8,7 +8,7 @@ from tests.manual.blocks import blocks_of
 SHOWN = {
     "console": ("Ready", "sensors", "of 8,640", "stats", "Settings"),
     "charts": ("864 rows", "run ended"),
-    "widgets": ("Ready", "items/s", "Bottleneck", "even"),
+    "widgets": ("Ready", "items/s", "all nodes keep up", "even"),
 }
 
 
