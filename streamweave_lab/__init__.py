@@ -393,7 +393,7 @@ def console(run: BasicRun) -> Any:
       case others of the same period appear) or "quiet" (without items for 2 s). It is "idle", and no longer does so,
       after `idle_after` seconds; for a file that is 60 s by default, or 5 s once another file follows it.
     - Code shows 20 functions of 300 lines each, and an argument if the node keeps it as `self.name` or `self._name`.
-      An attached run cannot be asked for them after its end.
+      A record has neither, and an attached run cannot be asked for them after its end.
 
     After a failure:
 
