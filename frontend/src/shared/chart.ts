@@ -375,9 +375,9 @@ export class Chart implements Part {
           ...axis,
           grid: { show: false },
           size: 22,
-          space: 95,
+          space: 84,
           incrs: SECONDS,
-          values: (_, ticks) => ticks.map((at) => tickText(at, ticks)),
+          values: ({ scales: { x } }, ticks) => ticks.map((at) => tickText(at, (x.max ?? 0) - (x.min ?? 0))),
         },
         {
           ...axis,
@@ -393,8 +393,8 @@ export class Chart implements Part {
 }
 
 /** Over more than half a day, a time of day needs its date. */
-function tickText(at: number, ticks: number[]): string {
-  return ticks[ticks.length - 1] - ticks[0] > 43_200 ? dated(at).slice(5, 16) : clock(at);
+function tickText(at: number, span: number): string {
+  return span > 43_200 ? dated(at).slice(5, 16) : clock(at);
 }
 
 /** The text, shortened to this width; "" if hardly anything of it fits. */

@@ -81,7 +81,14 @@ function ofRun({ number, started_at, at, outcome, is_bad, word }: Run): Happenin
     started_at === null ? [] : [instant("start", started_at, started_at, "start", "restart", `${name} began.`)];
   if (at === null) return began;
   const ran = started_at === null ? "" : ` It ran ${duration(at - started_at)}.`;
-  const end = instant("end", started_at ?? at, at, word?.toLowerCase() ?? "end", "", `${name} ${outcome}.${ran}`);
+  const end = instant(
+    "end",
+    started_at ?? at,
+    at,
+    word?.split(/[:,]/)[0].toLowerCase() ?? "end",
+    "",
+    `${name} ${outcome}.${ran}`,
+  );
   return [...began, { ...end, tone: is_bad ? "was-trouble" : "" }];
 }
 

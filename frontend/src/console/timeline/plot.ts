@@ -64,7 +64,8 @@ export function plot(store: Store) {
     marks.replaceChildren(...marked.map(markOf));
     const incidents = marked.filter(({ incident }) => incident).length;
     const more = [incidents && counted(incidents, "incident"), before.some(({ seconds }) => seconds) && "┄ yesterday"];
-    legend = `throughput, 0 to ${inSpan(highest).join("/")}\n${more.filter(Boolean).join(" · ")}`.trim();
+    const scale = highest ? `, 0 to ${inSpan(highest).join("/")}` : "";
+    legend = `throughput${scale}\n${more.filter(Boolean).join(" · ")}`.trim();
     ticks.replaceChildren(...ticksIn(from, to).map(([at, text]) => h("span", { style: `left: ${percent(at)}` }, text)));
   };
   const markOf = ({ kind, tone, at, until }: Happening) => {

@@ -64,7 +64,7 @@ def seen_text(seen: int, passed: int, seconds: float) -> str:
     if not passed:
         return f"No item has passed in {duration(seconds)}." if seconds >= 1 else "No new item has passed yet."
     items = f"{how_many(passed, 'item')} in {duration(seconds)}"
-    return f"A sample: {seen:,} of {items}." if seen < passed else f"{items}, none left out."
+    return f"A sample: {seen:,} of {items}." if seen < passed else f"{items}."
 
 
 class WatchedPort(PortListener):

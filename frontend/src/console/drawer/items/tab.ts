@@ -19,7 +19,7 @@ export interface Tally {
 
 export function tallyText({ passed, skipped, found }: Tally, searching: boolean): string {
   const all = counted(passed, "item");
-  if (!searching) return skipped ? `A sample: ${count(found)} of ${all}.` : `${all}, none left out.`;
+  if (!searching) return skipped ? `A sample: ${count(found)} of ${all}.` : `${all}.`;
   if (!skipped) return `${count(found)} found in ${all}.`;
   return `A sample: ${count(found)} found in ${count(passed - skipped)} of ${all}; the rest were not searched.`;
 }
