@@ -1,6 +1,7 @@
 """The timeline of a record, and its moments: thinning keeps every incident, edit and peak."""
 
 import random
+import struct
 from itertools import pairwise
 
 import pytest
@@ -180,3 +181,11 @@ def test_a_point_has_the_levels_of_its_status():
     later = status.model_copy(update={"nodes": nodes, "uptime": status.uptime + 2, "frontier": 0.0})
     (made,) = points_in(each.entry() for each in PointMaker().follow([status, later]))
     assert (made.backlog, made.age, made.lag, made.rate) == (7, 5, pytest.approx(1e30), 0)
+
+
+def test_a_point_is_stored_as_it_has_always_been():
+    stored = struct.pack("<d13f", *range(1, 15))
+    (read,) = points_in([Entry(b"c", 0, stored)])
+    names = "peak_at seconds rate delivered errors peak_rate peak_errors backlog"
+    names += " latency median_latency age lag memory state"
+    assert ([getattr(read, name) for name in names.split()], read.entry().content) == ([*range(1, 15)], stored)
