@@ -16,7 +16,7 @@ details of the nodes. The *record* is the history that runs keep in their store,
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from math import inf
 from typing import Any
 
@@ -148,6 +148,8 @@ class Feed:
         self.incidents_seen: object = ()
         """A value that changes when an incident begins or ends, also if it did both between two reads."""
         self.can_mute = False
+        self.finer: Callable[[], Feed] | None = None
+        """Of a record: returns a feed with more of its moments. That is slow, and only a report needs it."""
         self._edition = 0
         self._sent_edition = 0
         self._last_reported: Status | None = None

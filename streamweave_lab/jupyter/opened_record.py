@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
@@ -19,7 +20,7 @@ from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.report.markup import tag
 from streamweave_lab.jupyter.report.page import FEEDS, write_report
 from streamweave_lab.recording.archive import RecordArchive
-from streamweave_lab.recording.past import past_in
+from streamweave_lab.recording.past import past_in, recent_past_in
 from streamweave_lab.recording.reading import Record, RecordedRun, index_of_run, read_record
 from streamweave_lab.recording.timeline import WEEK_SECONDS
 from streamweave_lab.state.store import Store
@@ -29,8 +30,8 @@ from streamweave_lab.status.document import Status
 from streamweave_lab.status.explain import Explained, explain
 from streamweave_lab.status.incidents.texts import Incidents
 
-_MAX_MOMENTS = 1500
-"""The most recorded snapshots that are read for the console's history."""
+_REPORT_MOMENTS = 1500
+"""The most recorded snapshots that are read for a report. A console reads fewer, and others when they are clicked."""
 
 
 def open_record(
@@ -43,6 +44,12 @@ def open_record(
     return OpenedRecord(record, index_of_run(run, record))
 
 
+def _feed_for_report(record: Record) -> Feed:
+    feed = Feed()
+    feed.take_record(past_in(record.runs, _REPORT_MOMENTS))
+    return feed
+
+
 class OpenedRecord:
     """A recorded run and those before it, as they were when `sw.open_record` read them. A cell shows its console."""
 
@@ -53,9 +60,9 @@ class OpenedRecord:
         self.ends = record.ends
         """How each run ended, and also each later attempt to start in which no run began."""
         self._record = record
-        self._shown_runs = record.runs[: index + 1]
+        self._shown = shown = replace(record, runs=record.runs[: index + 1])
         self._feed = Feed()
-        past = past_in(self._shown_runs, _MAX_MOMENTS)
+        past = recent_past_in(shown)
         end = record.runs[index].end  # its number, and how it ended or stands
         if not past.runs or past.runs[-1].end != end:  # `past` lacks the run that was asked for
             raise StateError(f"the figures of run {end.number} cannot be read; choose another with run=. {record}")
@@ -70,6 +77,7 @@ class OpenedRecord:
         self.kept_incidents = tuple(each for each in record.incidents if each.began <= until)
         """Those of this run and the runs before, newest first. The report asks for them."""
         self._feed.incidents = Incidents(self.kept_incidents).since(until - WEEK_SECONDS)
+        self._feed.finer = partial(_feed_for_report, shown)
         FEEDS[cast("Run", self)] = self._feed  # there the report finds the history
 
     def __repr__(self) -> str:
@@ -80,7 +88,7 @@ class OpenedRecord:
         return data | {"text/plain": repr(self), "text/html": data["text/html"] + tag("pre", repr(self))}, metadata
 
     def _archive(self) -> RecordArchive:
-        return RecordArchive(replace(self._record, runs=self._shown_runs))
+        return RecordArchive(self._shown)
 
     def status(self) -> Status:
         """Return the last Status of the run. That of a killed run is "failed"; that of one that goes on is stale."""

@@ -9,7 +9,7 @@ import { clock, dated, elapsed, rate } from "../console/parts/format.js";
 import { plain, type Words, type Writer } from "../console/parts/names.js";
 import { type Happening, marksBetween } from "../console/run/happenings.js";
 import type { Moment } from "../console/run/moments.js";
-import { evenly, type Figure, pointsOf } from "../console/run/points.js";
+import { evenly, type Figure, type Point, pointsOf } from "../console/run/points.js";
 import type { Store } from "../console/run/store.js";
 import { COLOURS, coloursOf, smoothed, windowFor } from "./lines.js";
 
@@ -87,6 +87,9 @@ export function figureChart(
   return new Chart(store, { names: Object.keys(lines), data, axisWidth: 68, ...options });
 }
 
+/** All charts of a run draw the same bins, which are costly to work out. */
+const keptBins = new WeakMap<Store, { key: string; bins: Point[] }>();
+
 /** A chart of figures of the whole run, over the span of the timeline. */
 export function pointChart(
   store: Store,
@@ -94,7 +97,10 @@ export function pointChart(
   options: Omit<ChartOptions, "names" | "data">,
 ): Required<Part> {
   const data = (zoom: [number, number] | null) => {
-    const bins = evenly(pointsOf(store), ...(zoom ?? store.window()), BINS);
+    const key = `${store.version} ${zoom}`;
+    const kept = keptBins.get(store);
+    const bins = kept?.key === key ? kept.bins : evenly(pointsOf(store), ...(zoom ?? store.window()), BINS);
+    keptBins.set(store, { key, bins });
     const known = bins.slice(
       bins.findIndex(({ seconds }) => seconds),
       bins.findLastIndex(({ seconds }) => seconds) + 1,

@@ -46,12 +46,13 @@ def write_report(run: Run, path: str | os.PathLike[str]) -> Path:
 def report_of(reading: Reading, feed: Feed | None = None) -> bytes:
     """Return a report as HTML in UTF-8. With a `feed`, it also has charts over time, and the runs before."""
     status, feed = reading.status, feed or Feed()
-    earlier = feed.earlier  # the runs before this one; `feed.left_out` counts those that are not kept
+    detailed = feed.finer() if feed.finer else feed
+    earlier = detailed.earlier  # the runs before this one; `feed.left_out` counts those that are not kept
     # The feed knows earlier runs without a store too. Of two entries on one incident, the later is the newer.
     incidents = [*{each.id: each for each in (*feed.incidents, *reading.incidents, *status.incidents)}.values()]
     events = (*reading.edits, *(event for run in earlier for event in run.last.events), *status.events)
     edits = [*{event.at: event for event in events if change_of(event) is not None}.values()]
-    charts, scripts = _charts(status, tuple(feed.history), earlier, incidents, edits)
+    charts, scripts = _charts(status, tuple(detailed.history), earlier, incidents, edits)
     ends = [run.shown_end() for run in earlier]  # how each has ended
     parts: dict[str, Iterable[Html]] = {}
     if earlier:
