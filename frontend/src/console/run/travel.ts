@@ -6,7 +6,7 @@ import type { Incident } from "./messages.js";
 import type { Moment } from "./moments.js";
 import type { Store } from "./store.js";
 
-/** A moment of the page is good enough if it is so many seconds from the wanted time. */
+/** The page needs no record if it has two moments within so many seconds of the wanted time, for their rates. */
 const NEAR = 2.5;
 /** The page has ten minutes of its own, so the record need not be read more often. */
 const RENEW = 240_000;
@@ -68,7 +68,8 @@ export class Travel {
     const own = ownMoment(store, { at, incident });
     const first = store.timeline.seconds.find(({ run }) => run === store.earlier.length);
     const isOwnTime = !store.recorded && first !== undefined && at >= first.clock;
-    const isGood = incident ? isOwnTime && own && has(own, incident) : isOwnTime || distance(own, at) <= NEAR;
+    const isNear = store.timeline.seconds.filter(({ clock }) => Math.abs(clock - at) <= NEAR).length > 1;
+    const isGood = incident ? isOwnTime && own && has(own, incident) : isOwnTime || isNear;
     if (isGood || store.gone) {
       this.settle(isGood ? "" : "the kernel is gone");
       store.goTo(own?.at ?? null);

@@ -1,4 +1,4 @@
-// The rows of advice, below the figures of the strip and in the tab Late. The kernel decides which there are.
+// The rows of advice, below the figures of the strip and in the drawer. The kernel decides which there are.
 // This file decides only when they may change: nothing must move away from a mouse that is about to click.
 
 import "./advice.css";
