@@ -133,7 +133,10 @@ def _written_pieces(used: list[Definition], argument: str, secrets: Secrets) -> 
 def _is_shown(code: CodeType, *, is_given: bool) -> bool:
     """Leave out this package's code; and Python's wrappers and the methods of dataclasses, unless they were given."""
     owner = owner_of(code.co_filename)
-    return owner in (Owner.USER, Owner.THIRD_PARTY) or (is_given and owner is not Owner.PACKAGE)
+    if is_given:
+        return owner is not Owner.PACKAGE
+    # Under `python -c`, generated methods have the same file name as the user's program.
+    return owner in (Owner.USER, Owner.THIRD_PARTY) and code.co_filename != "<string>"
 
 
 def _masked(found: Written, lines: list[str], secrets: Secrets) -> str:
