@@ -75,6 +75,11 @@ def test_a_killed_run_never_looks_as_if_it_still_ran(store: Path, tmp_path: Path
     assert '<span class="state bad">Killed</span>' in killed.report(tmp_path / "killed.html").read_text()
 
 
+def test_a_killed_run_and_a_failed_one_each_name_their_own_runbook(store: Path) -> None:
+    shown = [Console(sw.open_record(store, run=number)).present["summary"]["incidents"] for number in (1, 2)]
+    assert [each["runbook"] for (each,) in shown] == ["a_poison_item", "the_process_was_killed"]
+
+
 def test_the_explanation_of_a_failed_run_has_the_line_and_the_item(store: Path) -> None:
     (ready,) = sw.open_record(store, run=1).explain().of("ready")
     assert "in refuse_tens; the item was" in ready.sentence

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from streamweave_lab.showing import how_many
+from streamweave_lab.status.catalogue.events import EVENTS
 from streamweave_lab.status.condition import reasons_of
 from streamweave_lab.status.diagnosis.causes import trouble_of
 from streamweave_lab.status.document import Status
@@ -45,9 +46,10 @@ def reasons_in(status: Status) -> Iterator[Symptom]:
         return
     for reason in reasons_of(status):
         cause, node, quotes = _CAUSES.get(reason.cause), reason.facts.get("node"), reason.facts.get("item_clause")
-        lasted, least = 0.0, 0.0
+        lasted, least, runbook = 0.0, 0.0, ""
         if cause == "run failed" and (failure := failure_of(status)):
             node, lasted, quotes = failure.node, status.taken_at - failure.at, failure.error
+            runbook = EVENTS[failure.event].runbook  # a killed process has no item to look for
         elif cause == "server away" and not node:
             cause = "store away"
         elif cause == "blocked loop" and not status.shards:
@@ -57,7 +59,8 @@ def reasons_in(status: Status) -> Iterator[Symptom]:
         elif cause == "lost quorum" and status.state == "starting":
             cause = None
         if cause and lasted >= least:
-            yield Symptom(cause, node, reason.text, status.taken_at - lasted, quotes=quotes, is_total=True)
+            since = status.taken_at - lasted
+            yield Symptom(cause, node, reason.text, since, quotes=quotes, is_total=True, runbook=runbook)
     if (pause := status.pause) and pause.grown and pause.seconds >= _PAUSE_SECONDS:
         grown = how_many(sum(pause.grown.values()), "item")
         sentence = f"the run is paused, and the backlog of its sources has grown by {grown}; resume it"

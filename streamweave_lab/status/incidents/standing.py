@@ -21,7 +21,7 @@ def new_id(started_at: float | None, place: Place, number: int = 0) -> str:
 def incident_of(incident_id: str, root: Symptom) -> IncidentStatus:
     """Return an incident with only this symptom."""
     severity = TROUBLE if root.is_trouble else CHANGE
-    runbook = CAUSES[root.cause].runbook
+    runbook = root.runbook or CAUSES[root.cause].runbook
     return IncidentStatus(
         incident_id, root.cause, root.node, severity, root.sentence, root.since, runbook=runbook, quotes=root.quotes
     )

@@ -64,6 +64,8 @@ class Symptom(Finding):
     """When it was last found, as wall time. The judge sets this."""
     levels: tuple[str, ...] = ()
     """The names of the figures whose present level can be declared normal."""
+    runbook: str = ""
+    """Only if it is not that of its cause."""
 
     @property
     def place(self) -> Place:
