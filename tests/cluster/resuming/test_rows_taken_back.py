@@ -223,4 +223,5 @@ def test_a_file_that_was_taken_away_is_named(site):
     outputs.save(1)
     (site.folder / "lines.jsonl").unlink()
     (warning,) = outputs.finish(1)
-    assert "lines.jsonl was moved away or changed" in warning
+    assert "has lost 10 rows of earlier runs" in warning
+    assert "lines.jsonl was deleted, shortened or moved elsewhere" in warning
