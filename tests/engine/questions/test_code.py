@@ -140,6 +140,20 @@ def test_a_file_that_was_edited_is_not_shown_as_what_runs(load, tmp_path, old, n
     assert "has changed" in piece.note
 
 
+@pytest.mark.parametrize(("old", "new"), [("n * by", "n + by"), ("(n) + 1", "(n) - 1"), ("by=2", "by=3")])
+def test_a_class_is_not_shown_if_any_method_or_default_was_edited(load, tmp_path, old, new):
+    shop = load("""
+        class Scale:
+            def times(self, n, by=2, plus=0): return n * by + plus
+            def __call__(self, n): return self.times(n) + 1
+        """)
+    assert code_of(sw.Map("it", shop.Scale()))["Scale"].text
+    (path := tmp_path / "shop.py").write_text(path.read_text().replace(old, new))
+    linecache.clearcache()
+    (piece,) = answer_for(sw.Map("it", shop.Scale())).pieces
+    assert (piece.text, "has changed" in piece.note) == ("", True)
+
+
 def test_a_function_that_has_only_moved_in_its_file_is_found(load, tmp_path):
     shop = load("def parse(r): return r\n")
     (path := tmp_path / "shop.py").write_text(f"def other(): ...\n\n{path.read_text()}")
