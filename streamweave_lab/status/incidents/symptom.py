@@ -65,7 +65,7 @@ class Symptom(Finding):
     levels: tuple[str, ...] = ()
     """The names of the figures whose present level can be declared normal."""
     runbook: str = ""
-    """Only if it is not that of its cause."""
+    """If this is empty, the runbook of its cause applies."""
 
     @property
     def place(self) -> Place:
