@@ -27,21 +27,14 @@ from streamweave_lab.showing import show
 from streamweave_lab.status.counters import DECLARED
 from streamweave_lab.status.diagnosis.conditions import disorder_at, mixed_by_shards, sentences_on
 from streamweave_lab.status.diagnosis.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
-from streamweave_lab.status.document import (
-    ROUTINE_EVENTS,
-    ConfigStatus,
-    EventStatus,
-    NodeStatus,
-    Status,
-    WorkAhead,
-    shards_text,
-)
+from streamweave_lab.status.document import ROUTINE_EVENTS, ConfigStatus, EventStatus, NodeStatus, Status, WorkAhead
 from streamweave_lab.status.ending import ENDED, ending
 from streamweave_lab.status.findings import change_of, enough_seconds
 from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.losses import total_of
 from streamweave_lab.status.progress import progress_of
 from streamweave_lab.status.shards.parts import SERVERS, broken_parts, links_of, stands_by
+from streamweave_lab.status.text.summary import shards_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

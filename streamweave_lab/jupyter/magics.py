@@ -30,13 +30,13 @@ from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.http.client.attached import attached
 from streamweave_lab.showing import how_many, printable, printable_line
 from streamweave_lab.state.savepoints import check_name
-from streamweave_lab.status.document import NodeStatus, Status, shards_text
+from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.ending import ENDED, ended_text
 from streamweave_lab.status.explain import Explained
 from streamweave_lab.status.findings import USUAL_TIMEOUT, alarming_roots, drain_warning, findings, marks
-from streamweave_lab.status.graph_lines import aligned_lines
-from streamweave_lab.status.incidents.standing import incidents_of
 from streamweave_lab.status.incidents.texts import lines_of
+from streamweave_lab.status.text.graph_lines import aligned_lines
+from streamweave_lab.status.text.summary import shards_text, shown_incidents
 
 if TYPE_CHECKING:
     from streamweave_lab.http.client.remote_run import RemoteRun
@@ -326,9 +326,7 @@ class StatusTable(Table):
             (n.name, n.kind, marked.get(n.name, n.state), *_counts(n), f"{n.errors:,}", f"{n.late:,}")
             for n in status.nodes
         ]
-        # The first sentence tells of a failure.
-        told = [each for each in incidents_of(status) if each.cause != "run failed"]
-        incidents = [f"{label}: {text}" for each in told for label, text in lines_of(each)]
+        incidents = [f"{label}: {text}" for each in shown_incidents(status) for label, text in lines_of(each)]
         lines = [sentence(status), shards_text(status), *incidents, *findings(status)]
         bold = [name for name in marked if name == status.bottleneck_node or name in alarming_roots(status)]
         super().__init__("\n".join(filter(None, lines)), headings, rows, bold)

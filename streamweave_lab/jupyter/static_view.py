@@ -20,7 +20,7 @@ from streamweave_lab.jupyter.incidents import texts_of, tone_of
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.advice import advice_in
 from streamweave_lab.status.diagnosis.conditions import sentences_on
-from streamweave_lab.status.document import NodeStatus, Status, findings_clause, item_count, shards_text
+from streamweave_lab.status.document import NodeStatus, Status, item_count
 from streamweave_lab.status.ending import KILLED, Ending, ending
 from streamweave_lab.status.findings import (
     EDITED,
@@ -36,6 +36,7 @@ from streamweave_lab.status.incidents.standing import incidents_of
 from streamweave_lab.status.losses import with_advice
 from streamweave_lab.status.shards.parts import stands_by
 from streamweave_lab.status.signals.overview import amount_text, overview, state_text, time_text
+from streamweave_lab.status.text.summary import findings_clause, shards_text
 
 # Inline styles, because a page that does not trust a notebook removes all others. They suit light and dark pages.
 _BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"

@@ -28,7 +28,7 @@ from streamweave_lab.status.diagnosis.causes import (
 )
 from streamweave_lab.status.diagnosis.conditions import conditions_of
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
-from streamweave_lab.status.document import NodeStatus, PauseStatus, Status, shown_incidents, slow_barrier
+from streamweave_lab.status.document import NodeStatus, PauseStatus, Status
 from streamweave_lab.status.ending import error_of
 from streamweave_lab.status.incidents.texts import mute_text
 from streamweave_lab.status.lag import backlog_text, lag_order
@@ -36,6 +36,7 @@ from streamweave_lab.status.lateness.advice import all_lateness
 from streamweave_lab.status.losses import total_of, with_advice
 from streamweave_lab.status.shards.problems import hot_shard_explanations
 from streamweave_lab.status.signals.overview import overview
+from streamweave_lab.status.text.summary import shown_incidents, slow_barrier
 
 QUESTIONS = {
     "incident": "What has gone wrong?",

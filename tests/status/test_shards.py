@@ -6,9 +6,10 @@ import pytest
 
 from streamweave_lab import Status
 from streamweave_lab.status.diagnosis.conditions import conditions_of
-from streamweave_lab.status.document import ShardState, shards_text
+from streamweave_lab.status.document import ShardState
 from streamweave_lab.status.explain import explain
 from streamweave_lab.status.shards.problems import quorum_reasons
+from streamweave_lab.status.text.summary import shards_text
 from tests.messages import Wording, wording
 from tests.status.example import on_cluster
 

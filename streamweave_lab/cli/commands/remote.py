@@ -32,7 +32,6 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.verbs.table import VERBS, Verb
 from streamweave_lab.state.savepoints import Savepoint, check_name
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
-from streamweave_lab.status.document import slow_barrier
 from streamweave_lab.status.explain import explain as explain_status
 from streamweave_lab.status.findings import drain_warning
 from streamweave_lab.status.losses import (
@@ -40,6 +39,7 @@ from streamweave_lab.status.losses import (
     advice_of,
     with_advice,
 )
+from streamweave_lab.status.text.summary import slow_barrier
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped

@@ -26,7 +26,6 @@ from streamweave_lab.cli.shard_table import framed_shards
 from streamweave_lab.showing import printable, printable_line
 from streamweave_lab.status.advice import advice_in
 from streamweave_lab.status.diagnosis.conditions import sentences_on
-from streamweave_lab.status.document import findings_clause, shards_text
 from streamweave_lab.status.explain import explain as explain_status
 from streamweave_lab.status.findings import alarming_roots, findings, marks, slots_text
 from streamweave_lab.status.incidents.standing import incidents_of
@@ -36,6 +35,7 @@ from streamweave_lab.status.losses import (
 )
 from streamweave_lab.status.shards.parts import stands_by
 from streamweave_lab.status.signals.overview import checkpoint_cost, overview
+from streamweave_lab.status.text.summary import findings_clause, shards_text
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

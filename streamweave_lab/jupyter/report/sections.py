@@ -15,7 +15,6 @@ from streamweave_lab.jupyter.incidents import texts_of, title_of, tone_of
 from streamweave_lab.jupyter.report.markup import Html, note, table, tag, time_cell, utc_text
 from streamweave_lab.jupyter.static_view import marked_drawing
 from streamweave_lab.showing import duration, how_many, instant, raised_where
-from streamweave_lab.status.document import findings_clause, shards_text
 from streamweave_lab.status.ending import dropped_at_end, ending
 from streamweave_lab.status.explain import QUESTIONS, explain
 from streamweave_lab.status.findings import alarming_roots, change_of
@@ -23,6 +22,7 @@ from streamweave_lab.status.incidents.standing import incidents_of
 from streamweave_lab.status.incidents.texts import mute_text
 from streamweave_lab.status.losses import total_of
 from streamweave_lab.status.signals.overview import overview
+from streamweave_lab.status.text.summary import findings_clause, shards_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence

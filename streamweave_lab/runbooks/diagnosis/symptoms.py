@@ -21,10 +21,11 @@ from streamweave_lab.runbooks.diagnosis.observations import PATIENCE
 from streamweave_lab.showing import duration
 from streamweave_lab.status.diagnosis.causes import bottleneck, trouble_of
 from streamweave_lab.status.diagnosis.conditions import conditions_of, sentences_on
-from streamweave_lab.status.document import NodeStatus, Status, slow_barrier
+from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.lag import falls_behind, lag_sentence
 from streamweave_lab.status.shards.parts import BrokenPart, broken_parts, stands_by
+from streamweave_lab.status.text.summary import slow_barrier
 
 _CAUSE_BY_FAILED_WRITE: dict[str | None, Cause] = {
     "disk_full": Cause.DISK_FULL,

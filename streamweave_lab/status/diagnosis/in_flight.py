@@ -12,7 +12,8 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from streamweave_lab.showing import duration, how_many
-from streamweave_lab.status.document import BARRIER_NAMES, Status, WorkAhead
+from streamweave_lab.status.document import Status, WorkAhead
+from streamweave_lab.status.text.summary import BARRIER_NAMES
 
 NOTABLE_SECONDS = 2.0
 """Barriers usually pass within this time. A longer wait is shown."""

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.diagnosis.causes import HANGS_SECONDS
-from streamweave_lab.status.document import LONG_SECONDS, NodeStatus
+from streamweave_lab.status.document import NodeStatus
 from streamweave_lab.status.incidents.present import STALL_SECONDS
 from streamweave_lab.status.lag import is_behind, lag_sentence
 from streamweave_lab.status.signals.look import Look
 from streamweave_lab.status.signals.overview import time_text
 from streamweave_lab.status.signals.process import is_starved
+from streamweave_lab.status.text.summary import LONG_SECONDS
 
 _LASTING_SECONDS = 6.0
 _LAGGING_SECONDS = 15.0

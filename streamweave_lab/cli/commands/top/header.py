@@ -16,12 +16,7 @@ from rich.text import Text
 from streamweave_lab.cli.commands.top.cells import time_of_day
 from streamweave_lab.showing import duration, how_many, instant, printable_line
 from streamweave_lab.status.diagnosis.conditions import sentences_on
-from streamweave_lab.status.document import (
-    Status,
-    findings_clause,
-    shards_text,
-    why_not_ready,
-)
+from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.findings import alarming_roots, beside_incidents, guarantee_findings, server_findings
 from streamweave_lab.status.incidents.present import reasons_in
@@ -33,6 +28,7 @@ from streamweave_lab.status.losses import (
 from streamweave_lab.status.progress import percent_done, progress_of, progress_text
 from streamweave_lab.status.shards.parts import stands_by
 from streamweave_lab.status.signals.overview import checkpoint_cost, overview
+from streamweave_lab.status.text.summary import findings_clause, shards_text, why_not_ready
 
 UNLIMITED = 10_000
 """Stands for "no limit" as a number of lines or entries, for output that need not fit on a screen."""

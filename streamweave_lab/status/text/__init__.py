@@ -1,0 +1,4 @@
+"""A Status as plain text.
+
+Read `summary.py` first.
+"""
