@@ -279,6 +279,10 @@ class CallTimeoutError(StreamweaveError, TimeoutError):
     """A call has not returned within the `timeout=` of its node. It may have had its effect all the same."""
 
 
+class SetAsideError(CallTimeoutError):
+    """A call has hung, and `run.set_aside` has ended it. It may have had its effect all the same."""
+
+
 class DrillRefusedError(StreamweaveError):
     """A drill (a fault caused on purpose) cannot begin: the graph allows none, or the node is not suited to it."""
 

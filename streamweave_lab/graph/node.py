@@ -378,9 +378,9 @@ class Node(DeclaredPorts):
         """Whether `timeout=` can work: the run goes on during this node's calls, and so can give up on one."""
         return self.awaits
 
-    def _timeout_error(self, seconds: float | None = None) -> CallTimeoutError:
-        """Return the error for a call that has timed out. `seconds` is its timeout, if the node may have another."""
-        return CallTimeoutError(f"the call has not returned within timeout={seconds or self._call_timeout:g} s")
+    def _timeout_error(self) -> CallTimeoutError:
+        """Return the error for a call that has timed out."""
+        return CallTimeoutError(f"the call has not returned within timeout={self._call_timeout:g} s")
 
     # --- Inputs that wait for each other, as those of a Zip do. ---
 

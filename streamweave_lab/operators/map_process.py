@@ -54,14 +54,17 @@ def timed(items: Iterable[Any], count: int, durations: list[float]) -> Iterable[
 
 
 def call_each(
-    f: Callable[[Any], Any], items: Iterable[Any], stops_at: Callable[[Any, BaseException], bool] | None = None
+    f: Callable[[Any], Any],
+    items: Iterable[Any],
+    stops_at: Callable[[Any, BaseException], bool] | None = None,
+    so_far: Outcome | None = None,
 ) -> Outcome:
     """Call `f` once for every item. Any exception makes the item fail, even SystemExit; only Ctrl-C is raised.
 
     `stops_at` is asked first. If it returns True for an item and its error, the calls end before that item.
+    `so_far` is the outcome of earlier items, which grows with each call.
     """
-    out: list[Any] = []
-    failed: list[tuple[int, BaseException]] = []
+    out, failed = so_far or ([], [])
     for item in items:
         try:
             out.append(f(item))

@@ -151,6 +151,8 @@ class LastResort:
             self._ended_at = now
             # A call of user code that has timed out, or was cut off by the end, may never return.
             has_timeouts = any(node._call_timeout for node in run.graph)  # a node's `timeout=`, or None
+            if isinstance(run, LocalRun):  # a tuned timeout or `set_aside` may have ended a call
+                has_timeouts |= any(calls.has_ended_calls for calls in run.execution.call_watches)
             if has_timeouts or exit_code(run.status()) is not Exit.DRAINED:
                 self._deadlines.add(now)
 

@@ -31,7 +31,14 @@ def why_not_ready(run: Execution, loop: LoopStatus, state: State) -> Iterator[Co
         remedy = "give them more capacity, as (a >> b).capacity(n) does"
         yield reason("stuck", f"nothing can move: {', '.join(stuck)} wait for each other; {remedy}")
     for hang in run.hangs():
-        yield reason("hanging_item", str(hang), node=hang.node, item_clause=str(hang).removeprefix(hang.sentence))
+        yield reason(
+            "hanging_item",
+            str(hang),
+            node=hang.node,
+            item_clause=str(hang).removeprefix(hang.sentence),
+            error_edge="connected" if hang.has_error_edge else "missing",
+            calls_in=hang.calls_in,
+        )
     if run.checkpointer is not None and state is not State.STARTING and not run.lifecycle.over:
         yield from run.checkpointer.waits()
     # `checkpoints` is the writer to the store. It is `lost` when it no longer has the right to write there.

@@ -21,6 +21,7 @@ from streamweave_lab.errors import (
     MissingExtraError,
     NoEventTimeError,
     NotAwaitedError,
+    SetAsideError,
     StateError,
     WorkerLostError,
     user_failure,
@@ -41,6 +42,7 @@ QUOTE_NO_ITEM = (
     MissingExtraError,
     NoEventTimeError,
     NotAwaitedError,
+    SetAsideError,
     StateError,
     WorkerLostError,
 )

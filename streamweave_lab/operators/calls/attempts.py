@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
-from streamweave_lab.errors import GraphError, NotAwaitedError, user_failure
+from streamweave_lab.errors import GraphError, NotAwaitedError, SetAsideError, user_failure
 from streamweave_lab.graph.checks.user_functions import kind_of
 from streamweave_lab.operators.calls.failures import status_of, transient
 from streamweave_lab.operators.combining.holding import check_at_least_one
@@ -73,8 +73,8 @@ class Attempting(FunctionNode):
     def _wait_after(self, error: BaseException, attempts_made: int) -> float | None:
         """Count a failed attempt. Return the seconds until the next one; None if it was the last."""
         self._failed_attempts += 1
-        is_mistake = isinstance(error, NotAwaitedError | WrongResultsError)
-        if attempts_made >= self._attempts or is_mistake or not self._is_selected(error):
+        is_final = isinstance(error, NotAwaitedError | WrongResultsError | SetAsideError)
+        if attempts_made >= self._attempts or is_final or not self._is_selected(error):
             return None
         self._retries += 1
         if (now := self.clock.now()) >= self._tell_at:

@@ -14,7 +14,7 @@ from pydantic import BaseModel
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration, parse_rate, seconds_above_zero
-from streamweave_lab.errors import GraphError, NotAwaitedError
+from streamweave_lab.errors import GraphError, NotAwaitedError, SetAsideError
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
@@ -80,7 +80,8 @@ class Call(Step[I_contra, O_co], Attempting):
     change of settings always waits. A resume forgets a Retry-After, and gives each item all its attempts again.
 
     **Monitoring and tuning.** The console counts failed attempts, says when the rate is the bottleneck, and lists the
-    waiting items under State. `run.tune` changes `concurrency`, `rate`, `timeout` and the size of a `batch`.
+    waiting items under State. `run.tune` changes `concurrency`, `rate`, `timeout` and the size of a `batch`. A new
+    `timeout` also applies to the calls under way. `run.set_aside` ends the calls that hang, without further attempts.
 
     **Tests.** `run_to_end()` waits in real time for the rate and for retries. Once a socket has been used, it also
     waits for the sleeps in `f`. Only `run_virtual` skips these waits.
@@ -165,7 +166,7 @@ class Call(Step[I_contra, O_co], Attempting):
 
     def _after_failure(self, error: BaseException, attempts_made: int, items: int) -> float | Literal["halve"] | None:
         """Count a failed call. Return the seconds until the next attempt, "halve", or None to refuse its items."""
-        may_halve = self._splits_batches and items > 1 and not isinstance(error, NotAwaitedError)
+        may_halve = self._splits_batches and items > 1 and not isinstance(error, NotAwaitedError | SetAsideError)
         if not may_halve or status_of(error) in _NOT_ABOUT_ITEMS:
             return self._wait_after(error, attempts_made)
         if self._errors == (Exception,) and not transient(error):  # the halves are its further attempts

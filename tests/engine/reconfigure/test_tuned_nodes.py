@@ -164,7 +164,7 @@ def test_tuning_waits_neither_for_a_checkpoint_nor_for_a_call_that_hangs(tmp_pat
         await asyncio.sleep(100)
         assert await seconds_for(run.tune("tax", concurrency=8, timeout=1)) == 0
         await asyncio.sleep(2)
-        assert service.cancelled == [4, 5, 6, 7]  # the first four began without a timeout
+        assert service.cancelled[:8] == [*range(8)]  # also the first four, which began without a timeout
         await run.stop()
         await checkpoint
 
@@ -185,7 +185,7 @@ def test_a_drain_that_begins_while_a_lower_concurrency_waits_refuses_it_and_lose
 
 
 @pytest.mark.parametrize(("old", "new"), [(None, 1), (1, None), (2, 1), (1, 2)])
-def test_a_call_keeps_the_timeout_with_which_it_began(old: float | None, new: float | None) -> None:
+def test_a_tuned_timeout_also_applies_to_a_call_under_way(old: float | None, new: float | None) -> None:
     async def main() -> list[Any]:
         tax = sw.MapAsync("tax", Service(3).call, concurrency=2, timeout=old)
         rows = sw.Replay("rows", [0, 1], every=0.5)
@@ -196,19 +196,25 @@ def test_a_call_keeps_the_timeout_with_which_it_began(old: float | None, new: fl
         return run["failed"].items
 
     errors = {failure.item: str(failure.error).rpartition("=")[2] for failure in run_virtual(main())}
-    assert errors == {item: f"{timeout} s" for item, timeout in enumerate([old, new]) if timeout}
+    assert errors == ({0: f"{new} s", 1: f"{new} s"} if new else {})
 
 
-def test_a_shorter_timeout_ends_a_later_call_before_an_earlier_one() -> None:
+def test_a_tuned_timeout_counts_from_the_beginning_of_each_call() -> None:
     service = Service(1000)
 
     async def main() -> None:
         tax = sw.MapAsync("tax", service.call, concurrency=2, timeout=100)
-        run = sw.Graph("g", sw.Replay("rows", [0, 1], every=1) >> tax >> sw.Count("all")).start()
+        run = sw.Graph(
+            "g", sw.Replay("rows", [0, 1], every=1) >> tax >> sw.Count("all"), supervise={"tax": "skip"}
+        ).start()
         await asyncio.sleep(0.5)
         await run.tune("tax", timeout=2)
-        await asyncio.sleep(2.6)
-        assert service.cancelled == [1]
+        await asyncio.sleep(1.4)
+        assert service.cancelled == []
+        await asyncio.sleep(0.2)
+        assert service.cancelled == [0]
+        await asyncio.sleep(1)
+        assert service.cancelled == [0, 1]
         await run.stop()
 
     run_virtual(main())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from copy import deepcopy
 from functools import partial
 from typing import Any
 
@@ -41,6 +42,13 @@ class FramesRunner(WorkersRunner):
         if self.queues:
             self.node._calls.is_stopped = True
         super().cancel()
+
+    def _abandon_worker(self, queue: WorkerQueue) -> None:
+        """Also keep its thread from making further calls, and from changing what the next thread uses."""
+        super()._abandon_worker(queue)
+        abandoned = self.node._calls
+        self.node._calls = deepcopy(abandoned)
+        abandoned.is_stopped = True
 
     def _pool(self) -> tuple[int, bool]:
         return 1, False

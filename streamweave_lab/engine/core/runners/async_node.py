@@ -33,6 +33,7 @@ from streamweave_lab.engine.core.failures.contained_exits import is_loop_ending,
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, NodeSnapshot, Turns
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.pending_calls import MOST_ABANDONED, SLOW_SECONDS, Call, CallWatch
+from streamweave_lab.errors import SetAsideError
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.graph.items.moments import Moments, sampled
@@ -40,6 +41,7 @@ from streamweave_lab.graph.items.stopping import Stopper
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.values.originals import Original, is_mutable
 from streamweave_lab.operators.values.value_shapes import SCALARS
+from streamweave_lab.status.incidents.hangs import CallsIn
 
 _GRACE_SECONDS = 1.0
 """How long a call that has timed out may clean up before its item leaves."""
@@ -63,7 +65,6 @@ class _Slot:
         "read_at",
         "result",
         "time",
-        "timeout",
         "worker",
     )
 
@@ -75,8 +76,6 @@ class _Slot:
     """When the item was read."""
     began: float
     """When its call began."""
-    timeout: float | None
-    """The node's timeout at that moment."""
 
     def __init__(
         self, item: Any, time: float | None, mark: tuple[Channel, Watermark | Barrier] | None = None, came: float = 0.0
@@ -388,7 +387,7 @@ class AsyncRunner(NodeRunner):
     # Tuning
 
     def tuned(self, changes: Arguments) -> None:
-        """Follow the node's new `concurrency` and `timeout`. Neither affects a call that is under way."""
+        """Follow the node's new `concurrency` and `timeout`. Only the timeout affects calls under way."""
         if "timeout" in changes:
             self.calls.change_timeout(changes["timeout"])
         if "concurrency" in changes:
@@ -458,7 +457,6 @@ class AsyncRunner(NodeRunner):
             slot = todo.popleft()
             self.in_flight += 1
             slot.began = now()
-            slot.timeout = calls.timeout
             slot.worker = worker
             result: Any = None
             failure: BaseException | None = None
@@ -508,19 +506,29 @@ class AsyncRunner(NodeRunner):
         if seconds > self._longest_call:
             self._longest_call = seconds
         if seconds > SLOW_SECONDS:
-            self.calls.slow_call_ended(slot.began)
+            self.calls.slow_call_ended(slot)
 
     def _calls_under_way(self) -> Iterable[Call]:
         return (slot for slot in tuple(self.slots) if slot.worker is not None)
 
-    def _time_out(self, slot: Any) -> None:
+    def calls_in(self, call: Any) -> CallsIn:
+        """Return where a call under way runs."""
+        return "coroutines"
+
+    def _time_out(self, slot: Any, error: BaseException) -> None:
         """Cancel a call. It has a moment to clean up before the next one takes its place."""
-        slot.worker.cancel()
-        self.core.host.call_at(self.core.clock.now() + _GRACE_SECONDS, partial(self._abandon, slot))
+        is_first_time = slot.error is None
+        slot.error = error
+        if is_first_time and self.calls_in(slot) == "coroutines":  # a thread cannot be cancelled
+            slot.worker.cancel()
+            self.core.host.call_at(self.core.clock.now() + _GRACE_SECONDS, partial(self._abandon, slot))
+        else:
+            self._abandon(slot)
 
     def _abandon(self, slot: _Slot) -> None:
         """Go on without a call that ignores its cancellation, unless too many such calls are still running."""
-        if not slot.done and len(self.workers) < self._worker_count + MOST_ABANDONED:
+        has_room = len(self.workers) < self._worker_count + MOST_ABANDONED
+        if not slot.done and (has_room or isinstance(slot.error, SetAsideError)):
             self._give_up(slot, None)
 
     def _leave_after_timeout(self, slot: _Slot, worker: asyncio.Task[None], failure: BaseException | None) -> None:
@@ -533,8 +541,7 @@ class AsyncRunner(NodeRunner):
     def _give_up(self, slot: _Slot, failure: BaseException | None) -> None:
         """Fail an item that has timed out, and replace its worker. The traceback of `failure` shows where it waited."""
         if not self.is_cancelled:
-            slot.error = self.node._timeout_error(slot.timeout)
-            slot.error.__cause__ = failure
+            cast("BaseException", slot.error).__cause__ = failure
             self._end_call(slot)
             self._worker_count -= 1
             self._start_workers()

@@ -135,8 +135,8 @@ class DestinationRunner(SelectiveRunner):
         if self.driver is not None and (began := self.driver.writing_since) < inf:
             yield _Write(began)
 
-    def _time_out(self, write: _Write) -> None:
-        self.core.fail(self.node.name, self.node._timeout_error())
+    def _time_out(self, write: _Write, error: BaseException) -> None:
+        self.core.fail(self.node.name, error)
 
     def cancel(self) -> None:
         """Cancel the timers. Writes are watched until the run ends, because the last follows the sink's end."""

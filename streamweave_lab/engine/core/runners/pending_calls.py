@@ -4,8 +4,8 @@ A *runner* is the engine's driver of one node. If it awaits calls, or has thread
 `CallWatch`. The watch reads the runner's counts of calls that have ended (`done`) and that go on (`in_flight`).
 
 A call hangs when it has taken much longer than is usual for its node, and at least HANGS_SECONDS, or when it goes on
-long after its timeout. That is only reported; the call is left alone. To know what is usual, the watch remembers the
-recent periods of slow calls.
+long after its timeout. That is only reported, until somebody sets the call aside. To know what is usual, the watch
+remembers the recent periods of slow calls.
 """
 
 from __future__ import annotations
@@ -13,11 +13,13 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable
 from math import inf
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS
+from streamweave_lab.errors import CallTimeoutError, SetAsideError
 from streamweave_lab.showing import duration
 from streamweave_lab.status.diagnosis.causes import HANGS_SECONDS
+from streamweave_lab.status.incidents.hangs import CallsIn
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import Timer, Turns
@@ -32,7 +34,7 @@ _FORGET_SECONDS = 3600.0
 MOST_ABANDONED = 100
 """A runner starts new calls in the place of at most so many that go on after their timeout.
 
-A further one keeps its place, and counts as hanging.
+A further one keeps its place, and counts as hanging. A call that is set aside always gives up its place.
 """
 _TICK = 1e-6
 """The event loop may call up to one tick of the clock too early."""
@@ -43,6 +45,7 @@ class Call(Protocol):
 
     began: float
     is_timed_out: bool
+    """Whether it was told to end: by its timeout, or because it was set aside."""
 
     def suspects(self) -> list[Any]:
         """Return the item that the call is working on, or all that it may be if that is not known."""
@@ -55,6 +58,8 @@ class Hang(NamedTuple):
     item: str
     """The text of its item, as far as the graph's `redact` allows."""
     node: str
+    has_error_edge: bool
+    calls_in: CallsIn
 
     def __str__(self) -> str:
         return f"{self.sentence}; its item is {self.item}"
@@ -74,11 +79,16 @@ class _SlowPeriod(NamedTuple):
 class CallWatch:
     """Watches all calls of one node with a single timer.
 
-    `under_way` yields the calls, the oldest first, and works from any thread. `time_out` ends a call that is overdue.
+    `under_way` yields the calls, the oldest first, and works from any thread. `time_out` ends a call, whose items
+    then fail with the given error.
     """
 
     def __init__(
-        self, core: Turns, runner: Any, under_way: Callable[[], Iterable[Call]], time_out: Callable[[Any], None]
+        self,
+        core: Turns,
+        runner: Any,
+        under_way: Callable[[], Iterable[Call]],
+        time_out: Callable[[Any, CallTimeoutError], None],
     ) -> None:
         self._core = core
         self._runner = runner
@@ -86,9 +96,10 @@ class CallWatch:
         self._time_out = time_out
         self._name: str = runner.node.name
         self.timeout: float | None = runner.node._call_timeout
-        """That of the calls that begin from now on."""
         self._timeout_since = -inf
-        """When `timeout` was last changed. The calls until then each have their own, in the attribute `timeout`."""
+        """When `timeout` was last changed."""
+        self.has_ended_calls = False
+        """Whether any call was told to end. Such a call may go on for ever."""
         self.hang: Hang | None = None
         """Set while a call hangs."""
         self.timer: Timer | None = None
@@ -98,6 +109,8 @@ class CallWatch:
         self.write: Callable[[str, Any, int], str] = lambda *_: ""
         """Returns the redacted text of an item, given a port, the item and a maximum length. The run sets it."""
         self._hanging_call: Call | None = None
+        self._set_aside: set[Call] = set()
+        """The calls that were set aside, while they clean up."""
         self._slow_periods: deque[_SlowPeriod] = deque(maxlen=8)
         self._slow_calls = 0
 
@@ -107,10 +120,10 @@ class CallWatch:
 
     def patience(self, now: float) -> float:
         """Return after how many seconds a call counts as hanging. From any thread."""
-        oldest = next(iter(self._under_way()), None) if self._timeout_since > -inf else None
-        timeout = self.timeout if oldest is None else self._timeout_of(oldest)
-        if timeout is not None:
-            return timeout + HANGS_SECONDS
+        if (timeout := self.timeout) is not None:
+            # A call that was overdue when the timeout was tuned has had no time to end yet.
+            age_when_tuned = (self.oldest(now) or 0.0) - (now - self._timeout_since)
+            return max(timeout, age_when_tuned) + HANGS_SECONDS
         calls = self._runner.done
         recent = sorted(
             period.seconds
@@ -123,22 +136,44 @@ class CallWatch:
         return max(HANGS_SECONDS, _TIMES_USUAL * max(usual, default=0.0))
 
     def change_timeout(self, timeout: float | None) -> None:
-        """Give the calls that begin from now on another timeout."""
+        """Give all calls another timeout, also those under way. It counts from the beginning of each."""
         self.timeout = timeout
         self._timeout_since = self._core.clock.now()
-        if self.timer is not None:
-            self._check()
+        self._check()
 
-    def _timeout_of(self, call: Any) -> float | None:
-        return cast("float | None", call.timeout) if call.began <= self._timeout_since else self.timeout
+    def hanging_calls(self) -> list[Call]:
+        """Return the calls that hang and are not being set aside already, the oldest first."""
+        now = self._core.clock.now()
+        latest = now + _TICK - self.patience(now)
+        return [call for call in self._under_way() if call.began <= latest and call not in self._set_aside]
+
+    def set_aside(self, calls: list[Call]) -> None:
+        """End these calls. Their items fail, and get no further attempt."""
+        self._set_aside.update(calls)
+        for call in calls:
+            self._end(call, SetAsideError("the call hung, and was set aside; it may still have taken effect"))
+
+    def is_setting_aside(self) -> bool:
+        """Return whether a call that was set aside still has its slot. If none has, bring `hang` up to date."""
+        self._set_aside.intersection_update(self._under_way())
+        if not self._set_aside:
+            self._check()
+        return bool(self._set_aside)
+
+    def _end(self, call: Call, error: CallTimeoutError) -> None:
+        call.is_timed_out = self.has_ended_calls = True
+        self._time_out(call, error)
 
     def start_timer(self) -> None:
         """Set the timer, because a call begins."""
         self._check_at(self._core.clock.now() + (self.timeout or HANGS_SECONDS))
 
-    def slow_call_ended(self, began: float, items: int = 1) -> None:
+    def slow_call_ended(self, call: Call, items: int = 1) -> None:
         """Learn from a call that took more than SLOW_SECONDS, and is no longer under way."""
-        now, periods = self._core.clock.now(), self._slow_periods
+        now, began, periods = self._core.clock.now(), call.began, self._slow_periods
+        if call.is_timed_out:  # it says nothing about how long calls take
+            self._check_at(now)  # not at once, because many may be ending within one check
+            return
         self._slow_calls += items
         if not periods or began >= periods[-1].ended:  # the call does not overlap the last period
             periods.append(_SlowPeriod(now - began, now, self._runner.done))
@@ -152,6 +187,7 @@ class CallWatch:
         if self.timer is not None:
             self.timer.cancel()
         self.timer = self.hang = self._hanging_call = None
+        self._set_aside.clear()
 
     def _check_at(self, when: float, *, is_second_try: bool = False) -> None:
         """Check the calls at `when`, instead of at the time that was set before."""
@@ -186,17 +222,14 @@ class CallWatch:
 
     def _end_overdue(self, now: float) -> float | None:
         """Time out the calls that are overdue. Return when the next one will be."""
-        next_due = inf
+        if self.timeout is None:
+            return None
         for call in self._under_way():
-            due = call.began + (self._timeout_of(call) or inf)
-            if now + _TICK < due:
-                next_due = min(next_due, due)
-                if call.began > self._timeout_since:  # all later calls have the same timeout
-                    break
-            elif not call.is_timed_out:
-                call.is_timed_out = True
-                self._time_out(call)
-        return next_due if next_due < inf else None
+            if now + _TICK < (due := call.began + self.timeout):
+                return due
+            if not call.is_timed_out:
+                self._end(call, self._runner.node._timeout_error())
+        return None
 
     def _find_hang(self, now: float) -> float | None:
         """Bring `hang` up to date. Return when the oldest call will hang, if it does not yet."""
@@ -217,13 +250,24 @@ class CallWatch:
         name = self._name
         items = call.suspects()
         is_first = self.hang is None
-        has_no_timeout = self._timeout_of(call) is None
-        remedy = "give it timeout=" if has_no_timeout else "its function must end when it is cancelled"
-        if self._runner.facts.takes_tables:
-            remedy = "give it a smaller batch=, or use sw.Call, which has timeout="
+        has_error_edge = bool(self._runner.outs.get("error"))
+        remedy = self._remedy(call, has_error_edge)
         sentence = f"{name} hangs: a call has not returned for more than {duration(patience)}; {remedy}"
         others = f" or one of the {len(items) - 1:,} after it" if len(items) > 1 else ""
         self._hanging_call = call
-        self.hang = Hang(sentence, self.write(f"{name}.in", items[0], 80) + others, name)
+        item = self.write(f"{name}.in", items[0], 80) + others
+        self.hang = Hang(sentence, item, name, has_error_edge, self._runner.calls_in(call))
         if is_first:
             self.report("node.hanging", sentence, level="warning", node=name, item=items[0])
+
+    def _remedy(self, call: Call, has_error_edge: bool) -> str:
+        """Return what ends a hang now, and what prevents the next."""
+        if call.is_timed_out:
+            prevention = "make its function end when it is cancelled"
+        elif self._runner.facts.takes_tables:
+            prevention = "give it a smaller batch=, or use sw.Call, which has timeout="
+        else:
+            prevention = "give it timeout="
+        if has_error_edge:
+            return f"end the call with run.set_aside({self._name!r}), and {prevention}"
+        return f"connect its port error, so that set_aside can end such a call, and {prevention}"

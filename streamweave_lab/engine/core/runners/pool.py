@@ -77,6 +77,27 @@ class WorkBatch:
         begun = len(self.items) - length_hint(self.unstarted)
         return [self.items[max(0, begun - 1)]]
 
+    @property
+    def finished(self) -> int:
+        """How many of the first items have a result or an error."""
+        return len(self.out) + len(self.failed)
+
+    def fresh(self) -> WorkBatch:
+        """Return a batch of the same items, on which no worker has begun."""
+        return WorkBatch(self.program, self.slots, self.items)
+
+    def cut_off(self, error: BaseException) -> WorkBatch:
+        """Let no further item begin. Return a copy for another worker to finish, in which `suspects` have failed."""
+        rest = self.fresh()
+        begun = len(self.items)
+        if self.unstarted is not None:
+            begun -= len([*self.unstarted])
+            rest.out = self.out.copy()  # the abandoned thread may still append to these lists
+            rest.failed = self.failed.copy()
+        rest.failed += [(index, error) for index in range(rest.finished, begun)]
+        rest.suspect = self.suspect
+        return rest
+
 
 _NO_MORE = WorkBatch(Program(repr, for_process=False), [], [])
 """Tells a worker to end."""
@@ -102,9 +123,9 @@ class Owner(Protocol):
 
 
 def _call_for_each(work: WorkBatch) -> None:
-    work.unstarted = iter(work.items)
+    work.unstarted = iter(work.items[work.finished :])
     items = timed(work.unstarted, len(work.items), work.durations)
-    work.out, work.failed = call_each(work.program.checked_function, items)
+    call_each(work.program.checked_function, items, so_far=(work.out, work.failed))
 
 
 class WorkerQueue(threading.Thread):
@@ -115,8 +136,8 @@ class WorkerQueue(threading.Thread):
         self._call = call
         self.node = name
         self.owner = owner
-        self.batch_count = 0
-        """How many batches the worker has now. The owner counts them."""
+        self.batches: list[WorkBatch] = []
+        """The batches that the worker has now, the oldest first. The owner keeps this list."""
         self.current: WorkBatch | None = None
         """The batch on which the function is being called."""
         self.before_call: Callable[[], None] | None = None
@@ -275,11 +296,9 @@ class ProcessQueue(WorkerQueue):
 
     def _process_one_by_one(self, work: WorkBatch) -> None:
         """Send each item alone, so that a failure belongs to one item."""
-        work.out = []
-        work.failed = []
         work.seconds = None
-        work.unstarted = iter(work.items)
-        for index, item in enumerate(work.unstarted):
+        work.unstarted = iter(work.items[work.finished :])
+        for index, item in enumerate(work.unstarted, work.finished):
             try:
                 self._process.send(work.program, [item])
                 with self._calling(work):

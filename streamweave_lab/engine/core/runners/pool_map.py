@@ -25,9 +25,11 @@ from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.pending_calls import MOST_ABANDONED, SLOW_SECONDS, Call
 from streamweave_lab.engine.core.runners.pool import BATCHES_PER_WORKER, Owner, ProcessQueue, WorkBatch, WorkerQueue
 from streamweave_lab.engine.core.runners.pool_process import Program
+from streamweave_lab.errors import SetAsideError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.moments import Moments
 from streamweave_lab.graph.on_columns import items_at, times_of_results
+from streamweave_lab.status.incidents.hangs import CallsIn
 from streamweave_lab.threads import soon_on
 
 BATCH_SECONDS = 0.01
@@ -80,7 +82,7 @@ class WorkersRunner(AsyncRunner):
         self._batches_at_once = BATCHES_PER_WORKER if self.calls.timeout is None else 1
         """How many batches a worker gets at once. With a timeout it gets a single item, so that only that one fails."""
         self._abandoned: set[WorkerQueue] = set()
-        """Workers that have timed out, and have not ended."""
+        """Workers that have timed out or were set aside, and have not ended."""
         self._handed_out = 0
         """How many items were taken in so far."""
         self._program: Program | None = None
@@ -152,9 +154,9 @@ class WorkersRunner(AsyncRunner):
 
     def on_batch_done(self, queue: WorkerQueue, work: WorkBatch) -> None:
         """Take the results of a batch."""
-        if queue in self._abandoned:
+        if work not in queue.batches:  # it was taken from the worker
             return
-        queue.batch_count -= 1
+        queue.batches.remove(work)
         if work.seconds is not None and self.calls.timeout is None:
             self.work_batch_size = self._fitting_size(len(work.items), work.seconds)
         self._end_batch(work)
@@ -196,10 +198,11 @@ class WorkersRunner(AsyncRunner):
     def _items_of(self, slots: list[Any]) -> Any:
         return [*chain.from_iterable(slot.batch.items for slot in slots)]
 
-    def _start_worker(self) -> None:
+    def _start_worker(self) -> WorkerQueue:
         queue = self._new_worker(_OnLoop(self, asyncio.get_running_loop()))
         self.queues.append(queue)
         queue.start()
+        return queue
 
     def _end_batch(self, work: WorkBatch) -> None:
         """Put the results of a batch into its slots, and give the workers new work."""
@@ -214,35 +217,57 @@ class WorkersRunner(AsyncRunner):
         if not work.durations:
             self.timing.called(len(work.items), work.seconds or now - work.began, now)
         if now - work.began > SLOW_SECONDS:
-            self.calls.slow_call_ended(work.began, len(work.items))
+            self.calls.slow_call_ended(work, len(work.items))
 
     def _calls_under_way(self) -> Iterable[Call]:
         current = (queue.current for queue in tuple(self.queues))
         return sorted((work for work in current if work is not None), key=lambda work: work.began)
 
-    def _time_out(self, work: WorkBatch) -> None:
-        """Fail the item of a batch, and replace its worker."""
+    def calls_in(self, call: Any) -> CallsIn:
+        """Return where the calls run."""
+        return "processes" if self.has_processes else "threads"
+
+    def _time_out(self, work: WorkBatch, error: BaseException) -> None:
+        """Fail the items that may be in a call, and have a new worker take over the others."""
         queue = next((queue for queue in self.queues if queue.current is work), None)
-        if queue is None or len(self._abandoned) >= MOST_ABANDONED:
+        has_room = len(self._abandoned) < MOST_ABANDONED or isinstance(error, SetAsideError)
+        if queue is None or not has_room:
             return
+        rest = work.cut_off(error)
+        self._abandon_worker(queue)
+        position = queue.batches.index(work)  # the reports of earlier batches may still be on their way
+        later = [each.fresh() for each in queue.batches[position + 1 :]]
+        del queue.batches[position:]
+        is_finished = rest.finished == len(rest.items)
+        successor = self._start_worker()
+        if not is_finished:
+            self._give(successor, rest)
+        for each in later:
+            self._give(successor, each)
+        if is_finished:
+            rest.began = work.began
+            rest.is_timed_out = True
+            self._end_batch(rest)
+        else:
+            self.calls.slow_call_ended(work)
+
+    def _abandon_worker(self, queue: WorkerQueue) -> None:
         queue.kill()
         self.queues.remove(queue)
         self._abandoned.add(queue)
-        self._start_worker()
-        failed = WorkBatch(work.program, work.slots, work.items)  # a copy: the thread may still write to `work`
-        failed.began = work.began
-        failed.failed = [(0, self.node._timeout_error())]
-        self._end_batch(failed)
+
+    def _give(self, queue: WorkerQueue, work: WorkBatch) -> None:
+        queue.batches.append(work)
+        queue.give(work)
 
     def _dispatch(self) -> None:
         """Give waiting slots to the workers that have room for a batch."""
         while self.todo and not self.core.paused and not self.is_cancelled:
-            queue = min(self.queues, key=lambda queue: queue.batch_count)
-            if queue.batch_count >= self._batches_at_once:
+            queue = min(self.queues, key=lambda queue: len(queue.batches))
+            if len(queue.batches) >= self._batches_at_once:
                 return
-            queue.batch_count += 1
             self.in_flight += 1
-            queue.give(self._pack_batch())
+            self._give(queue, self._pack_batch())
             if self.calls.timer is None:
                 self.calls.start_timer()
 

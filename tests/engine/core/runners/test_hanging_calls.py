@@ -224,7 +224,8 @@ def test_a_run_is_not_ready_for_as_long_as_a_call_hangs(kind: str) -> None:
         assert run.status().ready
         await asyncio.sleep(2)
         status = run.status()
-        said = "call hangs: a call has not returned for more than 30 s; give it timeout="
+        said = "call hangs: a call has not returned for more than 30 s; "
+        said += "end the call with run.set_aside('call'), and give it timeout="
         assert (status.causes, status.reasons) == (("hanging_item",), (f"{said}; its item is 5",))
         assert health.public_reasons(status) == (said,)
         assert [(each.node, each.item) for each in status.events if each.event == "node.hanging"] == [("call", "5")]

@@ -21,11 +21,12 @@ from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_
 from streamweave_lab.engine.core.runners.calls.overtaking import OvertakingRunner
 from streamweave_lab.engine.core.runners.node import _TICK
 from streamweave_lab.engine.starting.virtual_time import really_sleep_during, really_wait
-from streamweave_lab.errors import user_failure
+from streamweave_lab.errors import SetAsideError, user_failure
 from streamweave_lab.operators.calls.call import Call
 from streamweave_lab.operators.calls.pacing import Costs, Pacing, pacing_of
 from streamweave_lab.operators.values.originals import is_mutable
 from streamweave_lab.showing import duration
+from streamweave_lab.status.incidents.hangs import CallsIn
 
 _MOST_AHEAD = 1000
 """So many further items may be in the node, so that calls go on while the first item is slow or waits for a retry."""
@@ -339,11 +340,9 @@ class CallRunner(OvertakingRunner):
     def _calls_under_way(self) -> Iterable[_Attempt]:
         return (attempt for attempt in tuple(self._begun) if attempt.worker is not None)
 
-    def _time_out(self, slot: Any) -> None:
-        if slot.worker in self.caller.blocked:  # a thread cannot be cancelled
-            self._abandon(slot)
-        else:
-            super()._time_out(slot)
+    def calls_in(self, call: Any) -> CallsIn:
+        """Return where a call under way runs. A plain function may have returned a coroutine."""
+        return "threads" if call.worker in self.caller.blocked else "coroutines"
 
     def _end_call(self, attempt: Any) -> None:
         now = self.core.clock.now()
@@ -353,7 +352,12 @@ class CallRunner(OvertakingRunner):
         self._call_seconds += (now - attempt.began - self._call_seconds) / min(self._calls_done + 1, _LAST_CALLS)
         if now + _TICK >= self._away_until:
             self._slow_start_calls += 1
-        if attempt.error is not None and self._may_repeat:
+        is_set_aside = isinstance(attempt.error, SetAsideError)
+        if is_set_aside:  # the call may go on, and must not change the items that have left
+            for slot in attempt.members:
+                if slot.original is None:
+                    slot.record_items()
+        if attempt.error is not None and (self._may_repeat or is_set_aside):
             self._undo_changes(attempt)
         if attempt.error is None or not self._try_later(attempt):
             self._unfinished -= len(attempt.members)
