@@ -18,6 +18,7 @@ from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta
 from difflib import get_close_matches
 from functools import partial
+from html import escape
 from itertools import islice
 from math import isfinite
 from traceback import format_exception, format_tb
@@ -414,3 +415,26 @@ def raised_where(place: str) -> str:
         return place
     # A Jupyter kernel names the file of a cell by a long number.
     return re.sub(r"^ at \d{6,10}\.py:", " in a cell, line ", f" at {place}")
+
+
+# --- Small tables ---
+
+
+def text_table(summary: str, header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    """Return a sentence, and below it the rows in aligned columns, if there are any."""
+    table = [header, *rows] if rows else []
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    return "\n".join([summary, *("  ".join(map(str.ljust, row, widths)).rstrip() for row in table)])
+
+
+def html_table(summary: str, header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    """Return the same as `text_table`, for a notebook."""
+
+    def line(tag: str, cells: Sequence[str]) -> str:
+        style = "text-align:left;white-space:pre-wrap;font-family:var(--jp-code-font-family,monospace)"
+        return "<tr>" + "".join(f'<{tag} style="{style}">{escape(cell)}</{tag}>' for cell in cells) + "</tr>"
+
+    body = "".join(line("td", row) for row in rows)
+    table = f"<table><thead>{line('th', header)}</thead><tbody>{body}</tbody></table>" if rows else ""
+    # The class keeps a notebook from taking the text between two dollar signs for a formula.
+    return f'<div class="tex2jax_ignore"><p>{escape(summary)}</p>{table}</div>'

@@ -26,6 +26,7 @@ from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS, Coor
 from streamweave_lab.cluster.coordinator.live_status import with_present_lease
 from streamweave_lab.cluster.coordinator.questions import ClusterInsight
 from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.cluster.repairing import carry_out_on_shards
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
@@ -34,6 +35,7 @@ from streamweave_lab.engine.events.event_log import Observing
 from streamweave_lab.engine.events.recording import Recording
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.questions.tap import Tapped
+from streamweave_lab.engine.repair.verbs import Order, R
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.verbs.decorators import on_own_loop
@@ -384,6 +386,9 @@ class ClusterRun(BaseRun):
     def _insight(self) -> ClusterInsight:
         """Return the object that puts questions about the run's nodes to the shards."""
         return ClusterInsight(self._cluster, self.loop)
+
+    async def _carry_out(self, order: Order[R]) -> R:
+        return await carry_out_on_shards(self._cluster, order)
 
     async def _state_after_start(self, seconds: float | None = None) -> State:
         """Return the state of the run once it has started; STARTING if that takes more than `seconds`."""

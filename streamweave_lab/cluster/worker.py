@@ -25,6 +25,7 @@ from typing import Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange.block_reader import BlockReader
 from streamweave_lab.cluster.messages import Admission, Job, Orders, PackedJob, StoreLink, WorkerAnswer, machine, unpack
+from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.resuming.shard_state import is_damaged
 from streamweave_lab.cluster.shard.config import until_acknowledged
 from streamweave_lab.cluster.shard.hosted_shard import HostedShard
@@ -301,6 +302,11 @@ def abandon(job_id: str, number: int) -> None:
             job.shards[number].abandon()
 
     _loop().call_soon_threadsafe(drop, _JOBS[job_id])
+
+
+def plan_of(job_id: str) -> SpreadPlan:
+    """Return the plan of a job that this worker has."""
+    return _JOBS[job_id].job.plan
 
 
 async def ask(job_id: str, number: int, verb: Callable[..., Awaitable[Any]], *arguments: Any) -> Any:

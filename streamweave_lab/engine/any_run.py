@@ -27,6 +27,8 @@ from streamweave_lab.views.display import write_report
 if TYPE_CHECKING:
     from streamweave_lab.config.history import History
     from streamweave_lab.engine.protocol import Run
+    from streamweave_lab.engine.repair.choice import Where
+    from streamweave_lab.engine.repair.reports import Discarded, Reprocessed
     from streamweave_lab.engine.reports import Reloaded
     from streamweave_lab.state.savepoints import Savepoint
     from streamweave_lab.status.explain import Explained
@@ -131,6 +133,31 @@ class SharedMembers(Advising, Protocol):
 
         async def unmute(self, incident: IncidentStatus | str) -> IncidentStatus:
             """End the mute of an incident."""
+            raise AttributeError
+
+        async def reprocess(
+            self,
+            dead_letters: str,
+            *,
+            node: str | None = None,
+            error: str | type[BaseException] | None = None,
+            where: Where | None = None,
+            fix: Callable[[Any], Any] | None = None,
+            late: bool = False,
+            timeout: Duration = 300.0,
+        ) -> Reprocessed:
+            """Give dead letters to the nodes that have refused them."""
+            raise AttributeError
+
+        async def discard(
+            self,
+            dead_letters: str,
+            *,
+            node: str | None = None,
+            error: str | type[BaseException] | None = None,
+            where: Where | None = None,
+        ) -> Discarded:
+            """Give up dead letters, and count them as dropped."""
             raise AttributeError
 
 

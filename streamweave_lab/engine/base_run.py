@@ -34,6 +34,7 @@ from streamweave_lab.engine.reconfigure.requests import (
     request_change,
     request_tuning,
 )
+from streamweave_lab.engine.repair.verbs import Repairing
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.engine.verbs.decorators import awaiting, on_own_loop
 from streamweave_lab.engine.verbs.muting import checked_mute, id_of
@@ -62,7 +63,7 @@ REPLACED_SECONDS = 10.0
 """The time that a run gets to end when a newer one of its name has been started."""
 
 
-class BaseRun(AnyRun, Run):
+class BaseRun(Repairing, AnyRun, Run):
     """A run that this process has started. Its subclasses add the verbs that depend on where the nodes are."""
 
     _has_warned = False

@@ -35,7 +35,7 @@ async def checkpoint_unless_hanging(run: Execution, taking: Coroutine[Any, Any, 
     if is_shard and (hangs := run.hangs()):
         taking.close()  # it will never be awaited
         return Checkpointed(False, problem=str(hangs[0]))
-    task = _start_in_background(taking)
+    task = start_in_background(taking)
     hang = await _first_hang(run, task, patience=0.0 if is_shard else _MIN_CHECKPOINT_WAIT_SECONDS)
     if isinstance(hang, Breakpoint):
         return Checkpointed(False, problem=f"{hang.sentence}; resume it or remove the breakpoint, then ask again")
@@ -71,7 +71,7 @@ async def met_unless_hanging(
     and releases it when `met` is done.
     """
     if (hang := await _first_hang(run, met)) is not None:
-        _start_in_background(_release_after(met, held.pop_all()))
+        start_in_background(_release_after(met, held.pop_all()))
     return hang
 
 
@@ -80,7 +80,8 @@ async def _release_after(met: asyncio.Future[Any], held: AsyncExitStack) -> None
         await met
 
 
-def _start_in_background(work: Coroutine[Any, Any, Any]) -> asyncio.Future[Any]:
+def start_in_background(work: Coroutine[Any, Any, Any]) -> asyncio.Future[Any]:
+    """Return a task that goes on even if nobody waits for it."""
     task = asyncio.ensure_future(work)
     _BACKGROUND_TASKS.add(task)
     task.add_done_callback(_BACKGROUND_TASKS.discard)

@@ -13,8 +13,9 @@ a *runner* for each node, and its `requested_end` is the Drain or Suspend that w
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future
+from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
@@ -37,6 +38,7 @@ from streamweave_lab.engine.readings.build_status import build_status
 from streamweave_lab.engine.readings.read_losses import read_all_losses
 from streamweave_lab.engine.reconfigure.changes import Changes
 from streamweave_lab.engine.reconfigure.target import BarrierTarget
+from streamweave_lab.engine.repair.verbs import Order, R
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped, drained_after_end
 from streamweave_lab.engine.step import Pause, Stepped, Stepper
 from streamweave_lab.engine.verbs.decorators import on_own_loop, run_without_loop
@@ -404,6 +406,17 @@ class LocalRun(BaseRun):
     def _insight(self) -> LocalInsight:
         """Return the object that answers questions about nodes, such as `state_of` and `profile`."""
         return LocalInsight(self.execution)
+
+    async def _carry_out(self, order: Order[R]) -> R:
+        return await order.carry_out(self)
+
+    @contextmanager
+    def _kept_open(self, work: asyncio.Future[Any]) -> Iterator[None]:
+        self.core.hold_ends()
+        try:
+            yield
+        finally:  # only now, so that the caller can ask for a second repair before the sources end
+            work.add_done_callback(lambda _: self.core.release_ends())
 
     def _node_to_complete(self, name: str) -> object:
         """Return the node whose attributes Tab shall offer after `run[name].`; None for an unknown name."""

@@ -117,6 +117,8 @@ class Facts(NamedTuple):
     """Whether keys of equal value are one key whatever their types. Such a node is a `JoiningNode`."""
     times_results: bool = False
     """Whether a result may have the event time of another item than the one whose fields come first in it."""
+    refuses_own: tuple[type, ...] = ()
+    """The classes of what it makes itself, and sends by `error` if it cannot finish it. These are not its input."""
     changes_in_place: bool = False
     """Whether the user's code can change the node's state before it raises, so that a second try would repeat that."""
     lineage: Literal["item", "kept items", "joined windows", "windows", "recent rows", "running", "key", "unknown"] = (
@@ -166,11 +168,11 @@ class Facts(NamedTuple):
 
     # --- Where items come from, and where they stay. ---
 
-    keeps: Literal["all", "latest", "best", "count"] | None = None
+    keeps: Literal["all", "latest", "best", "count", "failures"] | None = None
     """What it keeps in memory as its result.
 
-    Its `contents` then are a sequence; a dict of items by key; a dict of (scores, items) by key, worst first; or a
-    number.
+    Its `contents` then are a sequence; a dict of items by key; a dict of (scores, items) by key, worst first; a
+    number; or a dict of Failures by number. A node with the last is a `DeadLetters`.
     """
     contents: Callable[[], Any] = lambda: None
     """Returns what it `keeps`, or the items that a source was given; None if there is no such thing yet."""

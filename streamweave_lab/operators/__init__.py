@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.combining.enrich import Enrich
     from streamweave_lab.operators.combining.join import IntervalJoin, WindowJoin
     from streamweave_lab.operators.combining.merge import Merge, Zip
+    from streamweave_lab.operators.dead_letters.node import DeadLetters
     from streamweave_lab.operators.expect import Expect
     from streamweave_lab.operators.frames.map_batches import MapBatches
     from streamweave_lab.operators.keyed.keyed_step import KeyedStep, Timer
@@ -66,6 +67,7 @@ __all__ = [
     "Collect",
     "CombineLatest",
     "Count",
+    "DeadLetters",
     "Debounce",
     "Deduplicate",
     "Delay",
@@ -144,6 +146,7 @@ _NAMES_BY_MODULE = {
     "reshaping.assign": ("Assign",),
     "reshaping.lookup": ("Lookup",),
     "reshaping.select": ("Select",),
+    "dead_letters.node": ("DeadLetters",),
     "sinks": ("Collect", "Count", "ForEach", "Latest"),
     "take": ("Deduplicate", "Sample", "Take"),
     "clocked.throttle": ("Debounce", "Throttle"),

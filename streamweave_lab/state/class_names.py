@@ -167,6 +167,7 @@ FIRST_NAMES: Final = {
     "operators.calls.failures:transient": "streamweave_lab.operators.calls.failures:transient",
     "operators.calls.rate:Rate": "streamweave_lab.operators.calls.rate:Rate",
     "operators.combine_latest:CombineLatest": "streamweave_lab.operators.combining.combine_latest:CombineLatest",
+    "operators.dead_letters.node:DeadLetters": "streamweave_lab.operators.dead_letters.node:DeadLetters",
     "operators.each:Filter": "streamweave_lab.operators.map:Filter",
     "operators.each:FlatMap": "streamweave_lab.operators.map:FlatMap",
     "operators.each:Map": "streamweave_lab.operators.map:Map",

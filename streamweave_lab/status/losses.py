@@ -90,6 +90,7 @@ _WORDING_BY_CAUSE = {
         ),
     ),
     "discarded": _Wording("discarded with the state of {0}", ""),
+    "given_up": _Wording("discarded from {0}", ""),
     "output": _Wording("gone from the output of {0}", ""),
     "pipe": _Wording("from the pipe of {0}", "{0} has ended before its pipe; to lose nothing, end the writer first"),
     "input": _Wording("", "{0} could not read all of its input, or cannot tell; see its warnings among the events"),
@@ -148,6 +149,7 @@ class Loss:
       node's `partly_late` counts them.
     - "discarded": a resume with `allow_changed=True` has dropped the state of a removed or renamed node, in which they
       waited. `items` is 0 for state that cannot be counted, such as totals.
+    - "given_up": `run.discard` has taken them out of a DeadLetters.
     - "output": a resume with `allow_changed=True` has found that rows are gone from a sink's file, table or stream.
       `items` is 0 if their number is not known.
     - "other": an older release has counted them without a cause.
@@ -160,7 +162,7 @@ class Loss:
 
     @property
     def advice(self) -> str:
-        """What happens and how to avoid it; empty for the causes "end", "forgotten" and "other"."""
+        """What happens and how to avoid it; empty for the causes "end", "forgotten", "given_up" and "other"."""
         if self.is_earlier:
             lacking = how_many(self.items, "item") if self.items else "some items"
             return _ADVICE_AFTER_RESUME.format(lacking=lacking, place=self.place)

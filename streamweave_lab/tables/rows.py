@@ -181,7 +181,7 @@ def _misfit(records: list[Values], query: Query) -> str:
 def row_count(node: Any) -> int:
     """Return how many rows a node has. A node that is still opening has none."""
     facts = facts_of(node)
-    if facts.keeps in ("all", "latest"):
+    if facts.keeps in ("all", "latest", "failures"):
         return len(facts.contents() or ())
     if facts.keeps == "best":
         return sum(len(items) for _key, (_scores, items) in _pairs(facts.contents() or {}, backwards=False))
@@ -204,6 +204,8 @@ def entries_of(node: Any, *, backwards: bool = False, start: int = 0) -> Iterato
         return ((index, None, items[index], None) for index in indexes)
     if facts.keeps == "latest":
         entries = ((key, key, item, None) for key, item in _pairs(facts.contents() or {}, backwards))
+    elif facts.keeps == "failures":
+        entries = ((number, None, item, None) for number, item in _pairs(facts.contents() or {}, backwards))
     elif facts.keeps == "best":
         rankings = _pairs(facts.contents() or {}, backwards)
         entries = (entry for key, best in rankings for entry in in_order(_ranked_entries(key, *best)))

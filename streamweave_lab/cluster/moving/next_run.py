@@ -15,6 +15,7 @@ from streamweave_lab.cluster.moving.saved import has_keys, layout_of
 from streamweave_lab.cluster.plan.keys import ShardFinder
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.engine.resuming.asking import NOT_ASKED, Answers
+from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
@@ -66,9 +67,12 @@ class NextRun:
     def deal(self, node: Node) -> Deal:
         """Return the rule that divides the state of a node among its shards.
 
-        For a node with keys, the rule maps a key to its shard. For a node that only holds items, it maps an item.
+        For a node with keys, the rule maps a key to its shard. For a node that only holds items, it maps an item,
+        and for a DeadLetters a Failure.
         """
         shards = self.shards_of(node.name)
+        if facts_of(node).keeps == "failures":
+            return Deal(shards, lambda failure: self._shard_for(failure, shards))
         key_of: Callable[[Any], Any] | None = None
         if has_keys(node):
             key_of = _itself
@@ -80,6 +84,19 @@ class NextRun:
             key_of = comparable  # equal keys of different types must meet on one shard
         find_shards = ShardFinder(key_of, self.shards).shards_of
         return Deal(shards, lambda value: find_shards([value])[0])
+
+    def homes(self, node: str, port: str, item: Any) -> tuple[int, ...]:
+        """Return the shards on which an input of a node may get an item."""
+        edges = (edge for edge in self.graph.edges if (edge.target.node.name, edge.target.name) == (node, port))
+        if key_of := next(filter(None, map(self.item_key, edges)), None):
+            return tuple(ShardFinder(key_of, self.shards).shards_of([item]))
+        return self.shards_of(node)
+
+    def _shard_for(self, failure: Failure[Any], shards: tuple[int, ...]) -> int:
+        """Return one of `shards` on which the node that has refused an item could get it again; else the first."""
+        ports = self.graph[failure.node].inputs if failure.node in self.graph.nodes else ()
+        homes = [shard for port in ports for shard in self.homes(failure.node, port, failure.item)]
+        return next((shard for shard in homes if shard in shards), shards[0])
 
 
 def _itself(key: Any) -> Any:

@@ -66,6 +66,8 @@ def _may_be_on_wrong_shards(node: Node, saved: SavedRun, next_run: NextRun) -> b
         return True  # a join whose keys an earlier release has divided by another rule
     if saved.has_other_key_function(node):
         return True
+    if facts_of(node).keeps == "failures":  # they lie where the nodes that have refused them would get their items
+        return saved.layout != next_run.layout
     is_migrated = any(each.version != node.state_version for each in saved.snapshots_of(node.name).values())
     if is_migrated and has_keys(node) and len(next_run.shards_of(node.name)) > 1:
         return True  # `migrate` may change keys

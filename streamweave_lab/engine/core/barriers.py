@@ -57,6 +57,8 @@ class BarrierTracker(FactCollector):
         """Whether a newer run may ask for the state of the nodes, although there is no store."""
         self.keeps_open = False
         """Whether windows stay open when the sources end, because a later run will continue them."""
+        self.end_holders = 0
+        """How many calls of `hold_ends` have not been released."""
         self.barrier_snapshots: dict[str, NodeSnapshot] = {}
         """By node: its snapshot at the newest barrier that asked for one."""
         self.final_snapshots: dict[str, NodeSnapshot] = {}
@@ -104,6 +106,19 @@ class BarrierTracker(FactCollector):
     def end_of_input(self) -> Barrier:
         """Return the last barrier of a source that has no more items."""
         return Barrier(self.epoch, last=True, suspend=self.keeps_open)
+
+    def hold_ends(self) -> None:
+        """Keep the nodes open until `release_ends`, even if the sources have no more items. A drain still ends them."""
+        self.end_holders += 1
+
+    def release_ends(self) -> None:
+        """Undo one `hold_ends`. After the last, the sources end that have no more items."""
+        self.end_holders -= 1
+        if not self.end_holders and not self.halted:
+            with self.between_turns():
+                for source in self.sources:
+                    if source.is_exhausted:
+                        self._send_from(source, self.end_of_input())
 
     def end_unneeded_sources(self) -> None:
         """End the sources whose items only reach nodes that need no more."""

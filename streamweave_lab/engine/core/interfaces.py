@@ -187,6 +187,7 @@ class Turns(Protocol):
     is_whole: bool  # whether no failure has left a node in the middle of its work
     final_snapshots: dict[str, NodeSnapshot]  # by node: its snapshot when it ended
     needs_final_snapshots: bool  # whether nodes take a snapshot when they end
+    end_holders: int  # while it is not 0, a source without more items does not end
     awaited: Barrier  # the newest barrier that does not end the run
     suspension: Barrier | None  # the last barrier of a suspend, once it is sent
     missing: set[int]  # the nodes that have not met `awaited`

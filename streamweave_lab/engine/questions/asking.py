@@ -15,11 +15,13 @@ from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.engine.questions.data.describe import DescribeQuestion
 from streamweave_lab.engine.questions.data.hot_keys import HotKeysQuestion
+from streamweave_lab.engine.questions.dead_letters import DeadLettersQuestion
 from streamweave_lab.engine.questions.incidents import IncidentsQuestion
 from streamweave_lab.engine.questions.profile import ProfileQuestion
 from streamweave_lab.engine.questions.routing import answer_of
 from streamweave_lab.engine.questions.state import StateQuestion
 from streamweave_lab.operators.contents.key_texts import key_text
+from streamweave_lab.operators.dead_letters.groups import Letters
 from streamweave_lab.showing import did_you_mean, some_of
 from streamweave_lab.status.data.description import Description
 from streamweave_lab.status.data.hot_keys import HotKeys
@@ -90,6 +92,13 @@ class Asking(Protocol):
         if contents.has_ended:
             raise ValueError(contents.summary)
         return contents
+
+    async def dead_letters(self, node: str) -> Letters:
+        """Return the letters of a DeadLetters node by refusing node and error, and how many would be late now.
+
+        Raises: KeyError for an unknown node; ValueError if it is no DeadLetters.
+        """
+        return await _answer(self, DeadLettersQuestion(node))
 
     def lateness(self, node: str | None = None) -> Lateness:
         """Return how late items come, a few of them, and which `lag` would keep them. Also after the run's end.

@@ -158,12 +158,9 @@ class StepBody(Body):
     timeout: Seconds = Field(30.0, description="Seconds to wait for items in flight.")
 
 
-class UnmuteBody(Body):
-    """An incident."""
+class SignedBody(Body):
+    """A request that History shows with its author."""
 
-    example = {"incident": "3f2a9c"}
-
-    incident: str = Field(max_length=500, description="Its `id` in GET /status or GET /incidents.")
     by: str = Field("", max_length=100, description='Who asks. "anna" is recorded as "anna over http".')
 
     @property
@@ -174,6 +171,33 @@ class UnmuteBody(Body):
     def arguments(self, default_verify: float = 0.0) -> Arguments:
         """Return the arguments of the verb, without the author."""
         return (), self.model_dump(exclude={"why", "by"})
+
+
+class LettersBody(SignedBody):
+    """Some or all letters of a DeadLetters node. GET /dead_letters lists them."""
+
+    example = {"dead_letters": "dead", "node": "parse", "error": "ValueError"}
+
+    dead_letters: str = Field(max_length=500, description="The name of the DeadLetters node.")
+    node: str | None = Field(
+        None, max_length=500, description='Only those that this node has refused; "join.left" also names its input.'
+    )
+    error: str | None = Field(None, max_length=500, description="Only those with this class of error.")
+
+
+class ReprocessBody(LettersBody):
+    """Dead letters that their nodes shall get again."""
+
+    late: bool = Field(False, description="Also send those that would be late. They go as late items do.")
+    timeout: Seconds = Field(300.0, description="Seconds after which the rest stay.")
+
+
+class UnmuteBody(SignedBody):
+    """An incident."""
+
+    example = {"incident": "3f2a9c"}
+
+    incident: str = Field(max_length=500, description="Its `id` in GET /status or GET /incidents.")
 
 
 class MuteBody(UnmuteBody):

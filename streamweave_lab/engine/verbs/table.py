@@ -11,15 +11,18 @@ from typing import Any, Literal
 
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.engine.questions.tap import Tapped
+from streamweave_lab.engine.repair.reports import Discarded, Reprocessed
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.verbs.requests import (
     Body,
     ConfigureBody,
     EmptyBody,
+    LettersBody,
     MuteBody,
     PauseBody,
     ReloadBody,
+    ReprocessBody,
     RollbackBody,
     SavepointBody,
     StepBody,
@@ -49,6 +52,8 @@ Verb = Literal[
     "remove_breakpoint",
     "mute",
     "unmute",
+    "reprocess",
+    "discard",
 ]
 """The names in the table, for type checkers."""
 
@@ -120,6 +125,8 @@ _ROWS = (
     VerbRow("tap", TapBody, Tapped, "Show items that pass some ports"),
     VerbRow("mute", MuteBody, IncidentStatus, "Mute an incident for a while, or declare it normal", has_button=True),
     VerbRow("unmute", UnmuteBody, IncidentStatus, "End the mute of an incident", has_button=True),
+    VerbRow("reprocess", ReprocessBody, Reprocessed, "Give dead letters to their nodes again", has_button=True),
+    VerbRow("discard", LettersBody, Discarded, "Give up dead letters, and count them as dropped", has_button=True),
 )
 VERBS: dict[str, VerbRow] = {row.name: row for row in _ROWS}
 

@@ -35,6 +35,8 @@ from streamweave_lab.engine.any_run import AnyRun, take_verify
 from streamweave_lab.engine.breakpoints.comparison import When, as_data
 from streamweave_lab.engine.questions.routing import on_loop
 from streamweave_lab.engine.questions.tap import Tapped
+from streamweave_lab.engine.repair.choice import Where, error_named
+from streamweave_lab.engine.repair.reports import Discarded, Reprocessed
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.verbs.muting import checked_mute, id_of
@@ -249,7 +251,7 @@ class RemoteRun(AnyRun):
         Raises: ValueError for an unknown verb.
         """
         row = row_of(verb)
-        if row.has_free_keywords or row.takes("incident") or args:  # the verb's method makes a request of these
+        if row.has_free_keywords or row.takes("by") or args:  # the verb's method makes a request of these
             return asyncio.run_coroutine_threadsafe(getattr(self, verb)(*args, **kwargs), self.loop)
         return self._send_verb(verb, kwargs)
 
@@ -368,8 +370,38 @@ class RemoteRun(AnyRun):
 
     async def _about(self, verb: str, incident: IncidentStatus | str, **more: Any) -> IncidentStatus:
         """Send a verb about an incident, with the name of its author."""
-        body = {"incident": id_of(verb, incident), "by": actor().who if actor().named else None, **more}
-        return await self._await_report(IncidentStatus, self._send_verb(verb, body))
+        return await self._signed(IncidentStatus, verb, incident=id_of(verb, incident), **more)
+
+    async def reprocess(
+        self,
+        dead_letters: str,
+        *,
+        node: str | None = None,
+        error: str | type[BaseException] | None = None,
+        where: Where | None = None,
+        fix: Callable[[Any], Any] | None = None,
+        late: bool = False,
+        timeout: Duration = 300.0,
+    ) -> Reprocessed:
+        """Give dead letters to their nodes again, as `LocalRun.reprocess` does. Raises: TypeError for code."""
+        letters = _letters(dead_letters, node, error, where=where, fix=fix)
+        return await self._signed(Reprocessed, "reprocess", **letters, late=late, timeout=timeout)
+
+    async def discard(
+        self,
+        dead_letters: str,
+        *,
+        node: str | None = None,
+        error: str | type[BaseException] | None = None,
+        where: Where | None = None,
+    ) -> Discarded:
+        """Give up dead letters, as `LocalRun.discard` does. Raises: TypeError for `where`."""
+        return await self._signed(Discarded, "discard", **_letters(dead_letters, node, error, where=where))
+
+    async def _signed(self, report: type[T], verb: str, **body: Any) -> T:
+        """Send a verb with the name of its author."""
+        author = actor().who if actor().named else None
+        return await self._await_report(report, self._send_verb(verb, {"by": author, **body}))
 
     async def done(self) -> Status:
         """Wait until the run has ended, also through outages, and return its last Status.
@@ -425,6 +457,13 @@ class RemoteRun(AnyRun):
     async def _await_report(kind: type[T], future: Future[Any]) -> T:  # noqa: ARG004 - for type checkers
         """Return the result of the future. `kind` only tells type checkers which report that is."""
         return cast("T", await asyncio.wrap_future(future))
+
+
+def _letters(dead_letters: str, node: str | None, error: object, **code: object) -> dict[str, Any]:
+    """Return the members of a request about dead letters. Raises: TypeError if any `code` is given."""
+    if given := [name for name, value in code.items() if value is not None]:
+        raise TypeError(f"an attached run takes no code, so leave out {given[0]}=; choose letters by node= and error=")
+    return {"dead_letters": dead_letters, "node": node, "error": error_named(error)}
 
 
 class _RemoteArchive:

@@ -165,6 +165,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
             by_arrival=False if self.in_order else None,
             order_remedy=f"set in_order=True in the class {self.kind}",
             sorts=self.in_order,
+            refuses_own=(Timer,),
             changes_in_place=True,
             initials=lambda: initials_in(type(self)),
             waits_for="frontier",

@@ -123,7 +123,7 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
         return items if shown is None else [shown(item) for item in items]
 
     facts = facts_of(node)
-    if facts.keeps == "all":
+    if facts.keeps in ("all", "failures"):
         return columns_of_items(each_shown([*node._all_items().copy()]))
     if facts.keeps == "latest":
         latest = node.items.copy()

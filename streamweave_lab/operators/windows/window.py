@@ -343,6 +343,7 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Wa
             resends=self._options.resends,
             aggregates=how,
             lineage="windows",
+            refuses_own=(Pane,),
             by_arrival=isinstance(self._size, Counting) or goes_by_arrival(how),
             order_remedy="" if isinstance(self._size, Counting) else order_remedy(how),
             ranks=ranks_items(how),

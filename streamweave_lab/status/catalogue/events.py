@@ -71,6 +71,8 @@ _ROWS = (
          "items_are_lost", "StreamweaveItemsLate"),
     Code("node.partly_late", "warning", "An item came too late for some of its results.",
          "items_are_lost", "StreamweaveItemsLate"),
+    Code("letters.reprocessed", "info", "Somebody has given dead letters to their nodes again."),
+    Code("letters.discarded", "info", "Somebody has given up dead letters."),
     Code("node.hanging", "warning", "A call does not return.", "a_call_hangs", "StreamweaveCallHangs"),
     Code("node.continued", "info", "No call of the node hangs any more."),
     Code("node.retrying", "warning", "A node repeats an attempt that has failed."),

@@ -7,11 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from html import escape
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.extras import needing
-from streamweave_lab.showing import cut_to, did_you_mean, some_of
+from streamweave_lab.showing import cut_to, did_you_mean, html_table, some_of, text_table
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -184,23 +183,3 @@ def shares_text(shares: dict[str, float]) -> str:
     """Return the first three names, each with its share."""
     first = [f"{cut_to(name, _PRINTED_CHARACTERS)} ({share_text(share)})" for name, share in [*shares.items()][:3]]
     return ", ".join([*first, "…"] if len(shares) > len(first) else first)
-
-
-def text_table(summary: str, header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """Return a sentence, and below it the rows in aligned columns, if there are any."""
-    table = [header, *rows] if rows else []
-    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-    return "\n".join([summary, *("  ".join(map(str.ljust, row, widths)).rstrip() for row in table)])
-
-
-def html_table(summary: str, header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """Return the same as `text_table`, for a notebook."""
-
-    def line(tag: str, cells: Sequence[str]) -> str:
-        style = "text-align:left;white-space:pre-wrap;font-family:var(--jp-code-font-family,monospace)"
-        return "<tr>" + "".join(f'<{tag} style="{style}">{escape(cell)}</{tag}>' for cell in cells) + "</tr>"
-
-    body = "".join(line("td", row) for row in rows)
-    table = f"<table><thead>{line('th', header)}</thead><tbody>{body}</tbody></table>" if rows else ""
-    # The class keeps a notebook from taking the text between two dollar signs for a formula.
-    return f'<div class="tex2jax_ignore"><p>{escape(summary)}</p>{table}</div>'

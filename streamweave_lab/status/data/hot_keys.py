@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from streamweave_lab.status.data.description import html_table, share_text, text_table
+from streamweave_lab.showing import html_table, text_table
+from streamweave_lab.status.data.description import share_text
 
 
 @dataclass(frozen=True)

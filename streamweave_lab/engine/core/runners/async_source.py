@@ -159,8 +159,7 @@ class AsyncSourceRunner(SourceRunner):
             await self._read_stream(self.source.stream())
             if self._is_task_obsolete():
                 return
-            self.core.report("source.ended", f"{self.node.name} has no more items", node=self.node.name)
-            self.inject(self.core.end_of_input())
+            self.end_input()
             self.core.mark_changed(self.bit)
         except NodeFailed as failed:
             self.core.fail(failed.failure.node, failed.failure.error, failed.failure.item)

@@ -54,6 +54,8 @@ W = TypeVar("W", bound=Watcher)
 
 _FIRST_BATCH = 1
 """The size of a node's first batch if sizes adapt. It is small, because the cost of an item is not known yet."""
+_TOLD_ELSEWHERE = ("end", "left", "pipe", "given_up")
+"""The causes of losses of which the run's end tells, or the verb that has caused them."""
 
 
 class NodeFailed(BaseException):
@@ -557,7 +559,7 @@ class RunnerBase:
         """Count dropped items under one of the causes of `Loss`, and warn when a cause occurs for the first time."""
         if not items:
             return
-        if cause not in self.dropped_by and cause not in ("end", "left", "pipe"):  # the run's end tells of these
+        if cause not in self.dropped_by and cause not in _TOLD_ELSEWHERE:
             event = "node.late_dropped" if cause == "late" else "node.items_dropped"
             self.tell(event, Loss(self.node.name, cause, items).advice, "warning")
         # A new dictionary, because Statuses and other threads have the old one.

@@ -79,6 +79,8 @@ class SourceRunner(StampingRunner):
         """The runners that may give its items event times: this one, and those of the SetTimes after it."""
         self._is_needed = True
         """False once no downstream node wants more items."""
+        self.is_exhausted = False
+        """Whether the source has said that it has no more items."""
         self.credit = inf
         """How many more items admission lets the source bring in."""
         self._review_below = -inf
@@ -209,6 +211,9 @@ class SourceRunner(StampingRunner):
         if self.finished:
             self._end()
             return 0
+        if self.is_exhausted:
+            self.end_input()
+            return 0
         room = self.limit
         for channel in self.out_channels:
             if (free := channel.capacity - channel.queued) < room:
@@ -231,8 +236,7 @@ class SourceRunner(StampingRunner):
             for stamper in self.stampers:
                 stamper.note_empty_poll()
         elif answer is END:
-            self.core.report("source.ended", f"{self.node.name} has no more items", node=self.node.name)
-            self.inject(self.core.end_of_input())
+            self.end_input()
         else:
             raise TypeError(f"{self.node.kind}.poll must return a list, Wait(seconds) or END, not {show(answer)}")
         return refused
@@ -288,6 +292,17 @@ class SourceRunner(StampingRunner):
             self._pass(barrier)
         self.wait_until = None
         self.core.changed |= self.bit
+
+    def end_input(self) -> None:
+        """Send the last barrier, because the source has no more items. While the core holds the ends, only wait."""
+        if not self.is_exhausted:
+            self.is_exhausted = True
+            self.core.report("source.ended", f"{self.node.name} has no more items", node=self.node.name)
+        if self.core.end_holders:
+            self.is_flowing = False
+            self.wait_until = inf
+        else:
+            self.inject(self.core.end_of_input())
 
     def _send_read_ahead(self) -> None:
         """Send the items that the source has taken in and cannot read again, such as the lines of a pipe."""

@@ -1,0 +1,30 @@
+"""What the verbs for dead letters share: they also work in a paused run, and they save what they have done."""
+
+from __future__ import annotations
+
+from contextlib import AbstractAsyncContextManager, nullcontext
+from typing import TYPE_CHECKING
+
+from streamweave_lab.engine.behind_hangs import checkpoint_unless_hanging
+from streamweave_lab.engine.lifecycle import State
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.local_run import LocalRun
+
+
+def working(run: LocalRun) -> AbstractAsyncContextManager[None]:
+    """Return a context in which the nodes work, even if the run is paused. Its sources then bring in nothing."""
+    is_paused = run.lifecycle.state is State.PAUSED
+    return run.stepper.without_new_items(run.execution) if is_paused else nullcontext()
+
+
+async def saved(run: LocalRun) -> str | None:
+    """Take a checkpoint if the run has a store, or sinks that commit. Return a clause if that has failed."""
+    execution = run.execution
+    is_ending = execution.requested_end is not None or run.lifecycle.over  # its end saves, or tells why not
+    if execution.checkpointer is None or is_ending:
+        return None
+    if hangs := execution.hangs():
+        return f"no checkpoint has saved that yet: {hangs[0]}"
+    report = await checkpoint_unless_hanging(execution, execution.checkpointer.take("demand"))
+    return None if report.committed or run.lifecycle.over else f"no checkpoint has saved that yet: {report.problem}"

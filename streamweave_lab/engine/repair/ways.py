@@ -1,0 +1,135 @@
+"""Find the edge on which a dead letter can return to the node that has refused it, and foresee whether it is late.
+
+A letter is put at the end of an input edge of that node, behind all watermarks that the sender has promised. It is late
+if, at that watermark, the next node that goes by event time has closed the window of the letter's time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import inf
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.engine.core.channel import Channel
+from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.port import Edge
+from streamweave_lab.graph.source import TimeOrigin
+from streamweave_lab.graph.walks import STOP, edges_after, time_origins
+from streamweave_lab.operators.windows.late_rule import LateRule, late_rule_of
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.execution import Execution
+
+_SIDE_PORTS = ("error", "late")
+
+
+def whole_graph(run: Execution) -> Graph:
+    """Return the user's graph, of which a shard runs only a part."""
+    return run.graph._whole or run.graph
+
+
+class Way:
+    """The way of letters from the DeadLetters `sink` to one node. Without `port`, to the node's only input."""
+
+    def __init__(self, run: Execution, sink: str, node: str, port: str | None = None) -> None:
+        self._run = run
+        self._node = node
+        graph = whole_graph(run)
+        self._problem = _problem_in(graph, sink, node, port)
+        self.port = port or next(iter(graph[node].inputs if node in graph.nodes else ()), "")
+        self._judges, self._new_times = _judges_after(graph, node) if node in graph.nodes else ({}, {})
+
+    def channel(self) -> Channel | str:
+        """Return an edge that still takes items, or a clause that says why there is none."""
+        core = self._run.core
+        if self._problem:
+            return self._problem
+        if (runner := core.by_name.get(self._node)) is None:
+            return f"{self._node} runs on another shard; suspend the run, and resume it without workers"
+        if runner.discard:
+            return f"supervision has stopped {self._node}; start the run again with resume=True"
+        for channel in runner.ins:
+            if channel.port == self.port and not core.runners[channel.sender].finished:
+                return channel
+        return f"the input of {self._node} has ended; {AFTER_THE_END}"
+
+    def why_late(self) -> Callable[[Failure[Any]], str]:
+        """Return a function that says why a letter would be late now; "" if it is on time. Use it at once."""
+        by_name, watermark, sent_up_to = self._run.core.by_name, self._watermark(), self._sent_at_last_end()
+        # The other inputs of a node may have moved it on while this one was idle.
+        closed = [
+            (f"they would be late in {name}", rule, max(watermark, by_name[name].frontier if name in by_name else -inf))
+            for name, rule in self._judges.items()
+        ]
+        unknown = [
+            f"they may be late in {judge}, and only {setter} will give them their event times"
+            for setter, judge in self._new_times.items()
+            if setter not in by_name or by_name[setter].promised > -inf
+        ]
+
+        def why(failure: Failure[Any]) -> str:
+            if (time := failure.time) is not None and -inf < time < inf:  # else the node will refuse it
+                for clause, rule, frontier in closed:
+                    if time <= sent_up_to or (time < frontier and rule.closes(time)[0] <= frontier):
+                        return clause
+            return unknown[0] if unknown else ""
+
+        return why
+
+    def _watermark(self) -> float:
+        """Return the newest watermark that a letter would follow."""
+        core = self._run.core
+        if (runner := core.by_name.get(self._node)) is None:
+            return -inf
+        senders = [core.runners[channel.sender] for channel in runner.ins]
+        if runner.rows_behind:  # items on their way may carry a watermark that their sender has not promised yet
+            senders += [core.by_name[origin.name] for origin in time_origins(core.graph, self._node)]
+        return max((sender.promised for sender in senders), default=-inf)
+
+    def _sent_at_last_end(self) -> float:
+        """Return the event time up to which an earlier run has sent all windows, because it was drained or ended."""
+        resume = self._run.resume_from
+        if resume is None or not resume.closed:
+            return -inf
+        return max((float(each.marks.get("promised", -inf)) for each in resume.kept.values()), default=-inf)
+
+
+AFTER_THE_END = (
+    "start the graph again with its store and resume=True, without workers, and repeat this call in the same cell"
+)
+
+
+def _problem_in(graph: Graph, sink: str, name: str, port: str | None) -> str:
+    """Return why the graph itself leaves no way; "" if it has one."""
+    if name not in graph.nodes:
+        return f"the graph has no node {name} any more"
+    inputs = [*graph[name].inputs]
+    if not inputs:
+        return f"{name} is a source, which takes no items; correct them, and read them with another source"
+    if port is None and len(inputs) > 1:
+        return f'{name} has several inputs; name the right one, as in node="{name}.{inputs[0]}"'
+
+    def by_error_port(edge: Edge, _: None) -> Any:
+        return STOP if edge.source.node.name == name and edge.source.name != "error" else None
+
+    if all(edge.target.node.name != sink for edge, _ in edges_after(graph.edges, name, None, by_error_port)):
+        return f"they could not come back, because {name}.error does not lead to {sink} any more"
+    return ""
+
+
+def _judges_after(graph: Graph, name: str) -> tuple[dict[str, LateRule], dict[str, str]]:
+    """Return the first nodes, from this one on, in which an item can be late.
+
+    The first dict has the rules of those that get the item's own time. The second has the others, by their SetTime.
+    """
+
+    def setter_after(edge: Edge, setter: str) -> Any:
+        if edge.source.name in _SIDE_PORTS or late_rule_of(edge.source.node):
+            return STOP
+        return edge.target.node.name if isinstance(edge.target.node, TimeOrigin) else setter
+
+    first = name if isinstance(graph[name], TimeOrigin) else ""
+    later = [(edge.target.node, setter) for edge, setter in edges_after(graph.edges, name, first, setter_after)]
+    judges = [(node.name, rule, by) for node, by in [(graph[name], first), *later] if (rule := late_rule_of(node))]
+    return {node: rule for node, rule, by in judges if not by}, {by: node for node, _, by in judges if by}
