@@ -35,6 +35,9 @@ from streamweave_lab.tracebacks.own_line import Owner, own_place, owner_of
 
 CLI_OPTIONS = {
     r"start without resume=": "start with --fresh",
+    r"\blate=True": "--late",
+    r"s of timeout=": "s of --timeout",
+    r'as in node="': 'as in --node "',
     r"token_file=": "--token-file FILE",
     r"as token=": "with --token-file FILE",
     r"allow_changed=True": "--allow-changed",

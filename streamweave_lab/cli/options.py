@@ -9,6 +9,7 @@ Imports inside functions keep the start of a command, and its `--help`, quick.
 
 from __future__ import annotations
 
+import getpass
 from collections.abc import Callable, Container, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -247,3 +248,11 @@ def _parsed_address(_: click.Context, param: click.Parameter, value: str | None)
         return None if value is None else parse_address(value)
     except ValueError as error:
         raise click.BadParameter(str(error), param=param) from None
+
+
+def login_name() -> str:
+    """Return the name under which a command's action is recorded."""
+    try:
+        return getpass.getuser()
+    except (KeyError, OSError):  # in a container, a user may have no name
+        return "command"

@@ -32,6 +32,8 @@ async def carry_out_on_shards(cluster: Coordinator, order: Order[R]) -> R:
         if shard in cluster.roster.answering():
             seconds = order.timeout + _COMMIT_SECONDS
             if report := await cluster.ask(shard, _carry_out, order, cluster.job.id, number, seconds=seconds):
+                if isinstance(report, ValueError):
+                    raise report
                 return cast("R", report)
         nodes = () if shard is None or shard.status is None else shard.status.nodes
         entries = sum(node.state_keys or 0 for node in nodes if node.name == order.node)
@@ -49,7 +51,10 @@ async def _carry_out(run: LocalRun, order: Any, job_id: str, number: int) -> Any
     if isinstance(order, Reprocess):
         plan = worker.plan_of(job_id)
         order = replace(order, is_home=partial(_is_home, NextRun(plan.graph, plan), number))
-    return await order.carry_out(run)
+    try:
+        return await order.carry_out(run)
+    except ValueError as refusal:  # Dask would log it as an error of the worker
+        return refusal
 
 
 def _is_home(places: NextRun, shard: int, node: str, port: str, item: Any) -> bool:

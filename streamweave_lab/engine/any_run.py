@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.engine.repair.choice import Where
     from streamweave_lab.engine.repair.reports import Discarded, Reprocessed
+    from streamweave_lab.engine.repair.set_aside import SetAside
     from streamweave_lab.engine.reports import Reloaded
     from streamweave_lab.state.savepoints import Savepoint
     from streamweave_lab.status.explain import Explained
@@ -158,6 +159,10 @@ class SharedMembers(Advising, Protocol):
             where: Where | None = None,
         ) -> Discarded:
             """Give up dead letters, and count them as dropped."""
+            raise AttributeError
+
+        async def set_aside(self, node: str) -> SetAside:
+            """End the calls of a node that hang. Their items leave by its port `error`."""
             raise AttributeError
 
 

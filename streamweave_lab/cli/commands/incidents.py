@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import getpass
 from pathlib import Path
 
 import click
@@ -11,7 +10,7 @@ from click.core import ParameterSource
 from streamweave_lab.actor import acting
 from streamweave_lab.cli.commands.report import record_at
 from streamweave_lab.cli.find_store import PLACES
-from streamweave_lab.cli.options import Seconds, json_option, process_options, remote_run, usage_errors
+from streamweave_lab.cli.options import Seconds, json_option, login_name, process_options, remote_run, usage_errors
 from streamweave_lab.cli.output import put_json, say
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.questions.incidents import IncidentsQuestion
@@ -84,16 +83,9 @@ def mute(
         raise click.UsageError("give one of --for 1h, --normal and --undo")
     run = remote_run(url, token_file, ca)
     how = {} if undo else {"duration": seconds, "reason": reason, "normal": normal}
-    with usage_errors(), acting(_login_name(), reason):
+    with usage_errors(), acting(login_name(), reason):
         found = run.ask("unmute" if undo else "mute", incident=incident, **how).result()
     if as_json:
         put_json(found)
     else:
         say(f"{run.name}: incident {found.id} is {mute_text(found.muted) if found.muted else 'not muted'}")
-
-
-def _login_name() -> str:
-    try:
-        return getpass.getuser()
-    except (KeyError, OSError):  # in a container, a user may have no name
-        return "command"

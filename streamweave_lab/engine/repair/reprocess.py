@@ -221,12 +221,14 @@ class _Reprocessing:
         """Count the letters of the last round among those that have come since, and yield for pauses."""
         given, self._under_way = self._under_way, []
         new = [*filter(None, map(self._sink._by_number.get, range(first_new, self._sink._next_number)))]
+        if not new or not given:
+            return
         # A node may refuse a copy of its item, so texts are compared.
         waiting: Counter[tuple[str, float | None, str]] = Counter()
-        for letter in given if new else ():
+        for letter in given:
             waiting[letter.failure.node, letter.failure.time, show(letter.item, _COMPARED)] += 1
             yield
-        for failure in new if given else ():
+        for failure in new:
             if waiting[key := (failure.node, failure.time, show(failure.item, _COMPARED))]:
                 waiting[key] -= 1
                 self._failed_again += 1

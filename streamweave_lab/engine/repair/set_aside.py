@@ -7,13 +7,16 @@ A call that is set aside ends as one that has timed out does, except that its it
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, ClassVar
 
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
-from streamweave_lab.engine.execution import Execution
-from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.showing import how_many
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.execution import Execution
+    from streamweave_lab.engine.local_run import LocalRun
 
 _POLL_SECONDS = 0.01
 
@@ -31,88 +34,82 @@ class SetAside:
     """How many of those calls go on in abandoned threads, and may still take effect."""
     is_paused: bool = False
     """Whether the run is paused, so that the items leave only when it resumes."""
-    message: str = ""
-    """What has happened, for people."""
+    problem: str | None = None
+    """Which shard could not be asked."""
+    message: str = field(default="", compare=False)
+    """All of this in words."""
 
-    @classmethod
-    def combined(cls, parts: Iterable[SetAside]) -> SetAside:
-        """Add up the reports of the shards of one node. There must be at least one."""
-        parts = list(parts)
-        total = cls(
-            parts[0].node,
-            items=sum(each.items for each in parts),
-            calls=sum(each.calls for each in parts),
-            threads=sum(each.threads for each in parts),
-            is_paused=any(each.is_paused for each in parts),
-        )
-        return _with_message(total)
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "message", "; ".join(filter(None, (*self._clauses(), self.problem))))
+
+    def _clauses(self) -> Iterator[str]:
+        if not self.calls:
+            yield f"{self.node} has no call that hangs, so nothing was set aside"
+            return
+        leave = "leaves" if self.items == 1 else "leave"
+        when = " when the run resumes" if self.is_paused else ""
+        yield f"set aside {how_many(self.calls, 'hanging call')} of {self.node}"
+        yield f"{how_many(self.items, 'item')} {leave} by {self.node}.error{when}"
+        if self.threads:
+            were = "was" if self.threads == 1 else "were"
+            yield f"{how_many(self.threads, 'thread')} {were} abandoned, and may still take effect"
+
+    @property
+    def has_acted(self) -> bool:
+        """Whether any call was ended."""
+        return self.calls > 0
 
     def __repr__(self) -> str:
         return self.message
 
+    def __add__(self, other: SetAside) -> SetAside:
+        counts = self.items + other.items, self.calls + other.calls, self.threads + other.threads
+        return SetAside(self.node, *counts, self.is_paused or other.is_paused, self.problem or other.problem or None)
 
-async def set_aside(run: Execution, node: str) -> SetAside:
-    """End the calls of `node` that hang. Their items leave by its port `error`, with a SetAsideError.
 
-    Younger calls go on. A coroutine is cancelled, and has a second to clean up. A thread is abandoned, and a worker
-    process is killed. This returns when the calls have given up their slots.
+@dataclass(frozen=True)
+class SetCallsAside:
+    """The order to end the calls of a node that hang."""
 
-    Raises: ValueError if there is no such node, it makes no calls, or its port `error` has no edge. IllegalMoveError if
-    the run has ended.
-    """
-    runner = _runner_of(run, node)
-    watch = runner.calls
-    calls = watch.hanging_calls()
-    report = _with_message(
-        SetAside(
-            node,
+    event: ClassVar[str] = "call.set_aside"
+    timeout: ClassVar[float] = 0.0
+
+    node: str
+
+    async def carry_out(self, run: LocalRun) -> SetAside:
+        """End the calls in this run or shard, and wait until they have given up their slots. Raises: ValueError."""
+        runner = _runner_of(run.execution, self.node)
+        watch = runner.calls
+        calls = watch.hanging_calls()
+        report = SetAside(
+            self.node,
             items=sum(len(call.suspects()) for call in calls),
             calls=len(calls),
             threads=sum(runner.calls_in(call) == "threads" for call in calls),
             is_paused=run.core.paused,
         )
-    )
-    if calls:
-        run.events.add("call.set_aside", report.message, level="warning", node=node)
-        watch.set_aside(calls)
-    while watch.is_setting_aside() and not run.core.halted:  # noqa: ASYNC110 - nothing signals it
-        await asyncio.sleep(_POLL_SECONDS)
-    return report
+        if calls:
+            watch.set_aside(calls)
+        while watch.is_setting_aside() and not run.core.halted:  # noqa: ASYNC110 - nothing signals it
+            await asyncio.sleep(_POLL_SECONDS)
+        return report
+
+    def not_done(self, why: str, letters: int) -> SetAside:
+        """Return the report of a shard that could not be asked."""
+        return SetAside(self.node, problem=why)
 
 
 def _runner_of(run: Execution, node: str) -> AsyncRunner:
     """Return the runner of a node whose calls can be set aside, or refuse."""
-    if run.lifecycle.over:
-        raise IllegalMoveError(run.graph.name, "set calls aside", run.lifecycle.state.value)
-    try:
-        outputs = run.graph[node].outputs
-    except KeyError as unknown:
-        raise ValueError(*unknown.args) from None
     runner = run.core.by_name[node]
     if not isinstance(runner, AsyncRunner):
         raise ValueError(
             f"{node} makes no calls that can be set aside; name a node that awaits or has workers, such as a Call"
         )
     if not runner.outs.get("error"):
-        how = f"connect {node}.error to a sink" if "error" in outputs else f"give {node} a port error, connect it"
+        how = f"connect {node}.error to a sink" if "error" in runner.outs else f"give {node} a port error, connect it"
         raise ValueError(
             f"the calls of {node} cannot be set aside, because no edge would take their items; {how}, and start the "
             f"run again"
         )
     return runner
-
-
-def _with_message(report: SetAside) -> SetAside:
-    node = report.node
-    if not report.calls:
-        return replace(report, message=f"{node} has no call that hangs, so nothing was set aside")
-    leave = "leaves" if report.items == 1 else "leave"
-    when = " when the run resumes" if report.is_paused else ""
-    clauses = [
-        f"set aside {how_many(report.calls, 'hanging call')} of {node}",
-        f"{how_many(report.items, 'item')} {leave} by {node}.error{when}",
-    ]
-    if report.threads:
-        were = "was" if report.threads == 1 else "were"
-        clauses.append(f"{how_many(report.threads, 'thread')} {were} abandoned, and may still take effect")
-    return replace(report, message="; ".join(clauses))

@@ -17,9 +17,10 @@ from streamweave_lab.engine.repair.choice import Where, check_function, checked_
 from streamweave_lab.engine.repair.discard import Discard
 from streamweave_lab.engine.repair.reports import Discarded, Reprocessed
 from streamweave_lab.engine.repair.reprocess import Reprocess
+from streamweave_lab.engine.repair.set_aside import SetAside, SetCallsAside
 from streamweave_lab.engine.repair.ways import AFTER_THE_END
 from streamweave_lab.engine.verbs.decorators import on_own_loop
-from streamweave_lab.errors import StateError
+from streamweave_lab.errors import IllegalMoveError, StateError
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.base_run import BaseRun
@@ -125,6 +126,24 @@ class Repairing:
         Raises: ValueError, TypeError and StateError, as `reprocess`.
         """
         return await _repair(self, Discard(checked_choice(self.graph, dead_letters, node, error, where)))
+
+    @on_own_loop
+    async def set_aside(self: Any, node: str) -> SetAside:
+        """End the calls of a node that hang. Their items leave by its port `error`, with a SetAsideError.
+
+        Younger calls go on. A coroutine is cancelled, and has a second to clean up. A worker process is killed. A call
+        in a thread is abandoned: it frees its slot, but goes on, and may still take effect.
+
+        Raises: ValueError if there is no such node, it makes no calls, or its port `error` has no edge;
+        IllegalMoveError if the run has ended.
+        """
+        if self.settled:
+            raise IllegalMoveError(self.name, "set calls aside", self.lifecycle.state.value)
+        try:
+            self.graph[node]
+        except KeyError as unknown:
+            raise ValueError(*unknown.args) from None
+        return await _repair(self, SetCallsAside(node))
 
     async def _carry_out(self, order: Order[R]) -> R:
         """Carry out an order where the nodes are."""

@@ -173,6 +173,14 @@ class SignedBody(Body):
         return (), self.model_dump(exclude={"why", "by"})
 
 
+class NodeBody(SignedBody):
+    """A node."""
+
+    example = {"node": "risk_model"}
+
+    node: str = Field(max_length=500, description="Its name.")
+
+
 class LettersBody(SignedBody):
     """Some or all letters of a DeadLetters node. GET /dead_letters lists them."""
 

@@ -12,6 +12,7 @@ from typing import Any, Literal
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.repair.reports import Discarded, Reprocessed
+from streamweave_lab.engine.repair.set_aside import SetAside
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.verbs.requests import (
@@ -20,6 +21,7 @@ from streamweave_lab.engine.verbs.requests import (
     EmptyBody,
     LettersBody,
     MuteBody,
+    NodeBody,
     PauseBody,
     ReloadBody,
     ReprocessBody,
@@ -54,6 +56,7 @@ Verb = Literal[
     "unmute",
     "reprocess",
     "discard",
+    "set_aside",
 ]
 """The names in the table, for type checkers."""
 
@@ -127,6 +130,7 @@ _ROWS = (
     VerbRow("unmute", UnmuteBody, IncidentStatus, "End the mute of an incident", has_button=True),
     VerbRow("reprocess", ReprocessBody, Reprocessed, "Give dead letters to their nodes again", has_button=True),
     VerbRow("discard", LettersBody, Discarded, "Give up dead letters, and count them as dropped", has_button=True),
+    VerbRow("set_aside", NodeBody, SetAside, "End hanging calls; their items leave by `error`", has_button=True),
 )
 VERBS: dict[str, VerbRow] = {row.name: row for row in _ROWS}
 

@@ -37,6 +37,7 @@ from streamweave_lab.engine.questions.routing import on_loop
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.repair.choice import Where, error_named
 from streamweave_lab.engine.repair.reports import Discarded, Reprocessed
+from streamweave_lab.engine.repair.set_aside import SetAside
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.verbs.muting import checked_mute, id_of
@@ -397,6 +398,10 @@ class RemoteRun(AnyRun):
     ) -> Discarded:
         """Give up dead letters, as `LocalRun.discard` does. Raises: TypeError for `where`."""
         return await self._signed(Discarded, "discard", **_letters(dead_letters, node, error, where=where))
+
+    async def set_aside(self, node: str) -> SetAside:
+        """End the calls of a node that hang, as `LocalRun.set_aside` does."""
+        return await self._signed(SetAside, "set_aside", node=node)
 
     async def _signed(self, report: type[T], verb: str, **body: Any) -> T:
         """Send a verb with the name of its author."""

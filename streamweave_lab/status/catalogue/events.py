@@ -89,6 +89,7 @@ _ROWS = (
     Code("call.waiting", "warning", "A Call waits, as its server's Retry-After asks."),
     Code("call.not_transient", "warning", "A request is repeated, although its HTTP status is unlikely to change."),
     Code("call.errors_failed", "warning", "The function in `errors=` has raised, so the call is not repeated."),
+    Code("call.set_aside", "info", "Somebody has ended hanging calls, whose items leave by the port `error`."),
     Code("call.cut_off", "info", "Calls under way are given up, and a resume repeats them."),
     Code("call.results_kept", "info", "Results of earlier calls are kept, and not asked for again."),
     Code("call.old_results", "warning", "Kept results come from an older function, or older settings."),

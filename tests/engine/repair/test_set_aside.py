@@ -16,7 +16,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.engine.core.runners import pending_calls
-from streamweave_lab.engine.repair.set_aside import SetAside, set_aside
+from streamweave_lab.engine.repair.set_aside import SetAside
 from streamweave_lab.errors import CallTimeoutError, IllegalMoveError, SetAsideError
 from streamweave_lab.status.incidents.hangs import hanging_nodes
 from streamweave_lab.testing.loop import run_virtual
@@ -30,7 +30,7 @@ KINDS: dict[str, Callable[..., Any]] = {
 
 
 def aside(run: Any, node: str = "call") -> Any:
-    return set_aside(run.execution, node)
+    return run.set_aside(node)
 
 
 async def hanging(graph: sw.Graph, **options: Any) -> Any:
@@ -182,7 +182,7 @@ def test_it_is_refused_without_an_error_edge_and_the_hang_says_how_to_get_one() 
 
 def test_the_reports_of_shards_add_up() -> None:
     parts = [SetAside("call", 4, 1, 1), SetAside("call"), SetAside("call", 3, 2, 1, is_paused=True)]
-    total = SetAside.combined(parts)
+    total = parts[0] + parts[1] + parts[2]
     assert (total.node, total.items, total.calls, total.threads, total.is_paused) == ("call", 7, 3, 2, True)
     assert "2 threads were abandoned" in total.message
     assert SetAside(**json.loads(json.dumps(asdict(total)))) == total
