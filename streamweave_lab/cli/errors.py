@@ -49,6 +49,7 @@ CLI_OPTIONS = {
     r"call start\(resume=True\)": "restart it with the same --checkpoint",
     r" with graph=": " with --graph NAME",
     r"started with record=False": "started with --record off",
+    r"with go_back=": "with --go-back SIZE",
     r"with verify=": "with --ca FILE",
     r"allow yours with hosts=": "start the run with --allow-host NAME",
     r"give port=0 to take a free one": "take a free one with --serve 0",

@@ -55,12 +55,12 @@ class IdOrName(click.types.StringParamType):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         """Return the id as a number, or the name."""
-        from streamweave_lab.state.savepoints import check_name
+        from streamweave_lab.state.savepoints import check_stored_name
 
         if str(value).lstrip("+-").isdecimal():
             return click.IntRange(min=1).convert(value, param, ctx)
         try:
-            return check_name(value)
+            return check_stored_name(value)
         except StateError as error:
             raise click.BadParameter(str(error), ctx, param) from None
 

@@ -28,6 +28,7 @@ from streamweave_lab.cluster.resuming.shard_state import find_head
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
+from streamweave_lab.engine.checkpoints.edit_keeper import kept_bytes
 from streamweave_lab.engine.core.snapshots.first_values import renew_for_shards
 from streamweave_lab.engine.core.snapshots.outer_state import OuterState
 from streamweave_lab.engine.events.recording import record_bytes
@@ -59,6 +60,7 @@ def start_on_workers(
     resume: ResumeChoice,
     allow_changed: bool = False,
     record: bool | int | str = True,
+    go_back: bool | int | str = True,
     standby: bool = False,
 ) -> ClusterRun:
     """Start a graph and return its run at once. The options are those of `Graph.start`, which explains them.
@@ -69,7 +71,7 @@ def start_on_workers(
         from streamweave_lab.cluster.dask import DaskWorkers, OwnWorkers
     scheduler = None if cluster is None else scheduler_in(cluster)
     _check_request(workers, scheduler, store)
-    CheckpointOptions(store, resume=resume, record=record)  # raises for options that contradict each other
+    CheckpointOptions(store, resume=resume, record=record, go_back=go_back)  # raises for options that do not fit
     if checkpoint_every is not None and not checkpoint_every > 0:
         raise StateError(f"checkpoint_every must be more than 0 seconds, not {checkpoint_every}")
     renew_for_shards(graph)  # shards must not begin with what an earlier run has left in the nodes
@@ -103,6 +105,8 @@ def start_on_workers(
     run = ClusterRun(coordinator, background_loop(), has_store=store is not None)
     # The run's history; 0 keeps none.
     coordinator.keep_record(run.loop, limit=0 if store is None else record_bytes(record))
+    if store is not None:
+        coordinator.keep_before_edits(run.loop, kept_bytes(go_back))
     run._outlives_process = cluster is not None
     run._earlier = registry.enter(run)  # the run of the same name that this one will replace, if any
     hook_kernel()  # a notebook's kernel lists its runs, and ends them when it shuts down

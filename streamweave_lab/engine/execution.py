@@ -79,8 +79,10 @@ from streamweave_lab.status.losses import Loss, advice_of, by_the_end, losses_te
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.breakpoints.breakpoint import Breakpoint
+    from streamweave_lab.engine.checkpoints.edit_keeper import EditKeeper
     from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
     from streamweave_lab.engine.checkpoints.writer import CheckpointWriter
+    from streamweave_lab.engine.questions.going_back import WaysBack
 
 
 class Execution:
@@ -159,6 +161,10 @@ class Execution:
         """None without a store."""
         self.checkpointer: CheckpointScheduler | None = None
         """None if the run has neither a store nor a node that commits."""
+        self.edit_keeper: EditKeeper | None = None
+        """Keeps the checkpoints before edits. None without a store, and in a shard."""
+        self.ways_back: WaysBack | None = None
+        """None unless `start` has made the run, with a store."""
         self.changing = asyncio.Lock()
         """Held while a barrier passes through the graph, so that only one is under way at a time."""
         self._barrier_sent: tuple[Purpose, float] | None = None
@@ -597,6 +603,8 @@ class Execution:
         await self.core.clean_ups.over()
         if waits_for_record and self.recording is not None:
             await self.recording.written()
+        if waits_for_record and self.edit_keeper is not None:
+            await self.edit_keeper.settled()
 
     def release(self, parts: Sequence[Any]) -> None:
         """Break the reference cycles of an ended run, so that its items are freed as soon as nobody uses it.

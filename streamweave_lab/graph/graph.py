@@ -221,6 +221,7 @@ class Graph(OwnNames):
         allow_changed: bool = False,
         at_end: Literal["close", "suspend"] = "close",
         record: bool | int | str = True,
+        go_back: bool | int | str = True,
     ) -> LocalRun: ...
 
     @overload
@@ -235,6 +236,7 @@ class Graph(OwnNames):
         resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
         record: bool | int | str = True,
+        go_back: bool | int | str = True,
     ) -> ClusterRun: ...
 
     @overload
@@ -249,6 +251,7 @@ class Graph(OwnNames):
         resume: bool | int | str | Checkpoint = False,
         allow_changed: bool = False,
         record: bool | int | str = True,
+        go_back: bool | int | str = True,
     ) -> ClusterRun: ...
 
     def start(
@@ -266,6 +269,7 @@ class Graph(OwnNames):
         cluster: Cluster | None = None,
         shards: int | None = None,
         record: bool | int | str = True,
+        go_back: bool | int | str = True,
     ) -> LocalRun | ClusterRun:
         """Start this graph on the running event loop (in a notebook: the kernel's) and return its run at once.
 
@@ -290,6 +294,9 @@ class Graph(OwnNames):
           the same window.
         - `record` is the size of the record that the run keeps in `store`, such as "50MB"; by default 20 MB, and none
           with False. It has figures, events and failures, and outlives the process; see `sw.read_record`.
+        - `go_back` is the size in which `store` keeps the checkpoints before the last three edits of settings or code,
+          each for a day; by default 500 MB together. Meanwhile sinks keep their notes on which rows came when. False
+          keeps none, and deletes those of earlier runs. See `run.go_back`.
 
         To use several processors or machines, start the graph on workers. `plan` shows how it is divided among them.
 
@@ -324,6 +331,7 @@ class Graph(OwnNames):
                 cluster=cluster,
                 shards=shards,
                 record=record,
+                go_back=go_back,
             )
         except StreamweaveError as error:
             # The traceback then ends at the user's call, without the frames of this package.

@@ -15,6 +15,7 @@ from streamweave_lab.engine.readings.read_losses import read_all_losses, warn_of
 from streamweave_lab.engine.reconfigure.fitting import config_for_start
 from streamweave_lab.engine.resuming.resume import CheckpointOptions, resume_choice
 from streamweave_lab.engine.starting.given_store import given_store
+from streamweave_lab.launch.going_back import offer_ways_back
 from streamweave_lab.launch.resume import find_resume
 from streamweave_lab.platforms import in_kernel
 from streamweave_lab.status.losses import leftovers_text
@@ -46,6 +47,7 @@ def start(
     cluster: Cluster | None,
     shards: int | None,
     record: bool | int | str,
+    go_back: bool | int | str,
 ) -> LocalRun | ClusterRun:
     """Start the graph, and return its run at once. `workers`, `cluster` or `shards` puts it on worker processes."""
     config = config_for_start(graph, config)
@@ -61,10 +63,12 @@ def start(
             allow_changed=allow_changed,
             at_end=at_end,
             record=record,
+            go_back=go_back,
             find_resume=find_resume,  # the engine cannot itself read state that workers have saved
             may_hand_over=True,  # `resume=True` needs no store: the earlier run can pass its state on in memory
         )
-        return start_on_one_loop(graph, config, host=host, replace=replace, checkpointing=checkpointing)
+        here = start_on_one_loop(graph, config, host=host, replace=replace, checkpointing=checkpointing)
+        return offer_ways_back(here, store)
 
     from streamweave_lab.cluster.plan.spread import check_numbers
     from streamweave_lab.cluster.start import start_on_workers
@@ -72,7 +76,7 @@ def start(
     check_numbers(workers, shards)
     if at_end != "close" or replace is not None:
         raise ValueError(f"graph {graph.name!r}: at_end= and replace= cannot be used on workers")
-    return start_on_workers(
+    on_workers = start_on_workers(
         graph,
         config,
         workers=workers,
@@ -83,7 +87,9 @@ def start(
         resume=resume,
         allow_changed=allow_changed,
         record=record,
+        go_back=go_back,
     )
+    return offer_ways_back(on_workers, store)
 
 
 def run_to_end(

@@ -17,7 +17,7 @@ from streamweave_lab.state.store import Checkpoint, Store
 _RETURNS = "returns"
 """The topic of the note {"all": [[name, to, at], ...]}."""
 _COMMAND = "command"
-"""The topic of the note {"name": the savepoint in --resume, "after": the number of returns before it was named}."""
+"""The topic of the note {"name": --resume, "again": --again, "after": the number of returns before these}."""
 
 
 class Return(NamedTuple):
@@ -47,17 +47,18 @@ def given_up_by(returns: list[Return], checkpoint: Checkpoint) -> Return | None:
 # --- Restarts with the same `--resume NAME` ---
 
 
-def has_gone_back(store: Store, graph: str, name: str) -> bool:
+def has_gone_back(store: Store, graph: str, name: str, again: int | None = None) -> bool:
     """Return whether the command named this savepoint at its last start, and has rolled back since first naming it."""
     command = read_note(store, graph, _COMMAND)
-    if command.get("name") != name:
+    if command.get("name") != name or again not in (None, command.get("again", 0)):
         return False
     returns_since_named = returns_of(store, graph)[command["after"] :]
     return any(each.name == name for each in returns_since_named)
 
 
-def note_command(store: Store, graph: str, name: str | None) -> None:
+def note_command(store: Store, graph: str, name: str | None, again: int = 0) -> None:
     """Remember which savepoint this start of the command names, if that has changed. Raises: StateError."""
-    if read_note(store, graph, _COMMAND).get("name") != name:
-        command: dict[str, Any] = {"name": name, "after": len(returns_of(store, graph))}
+    noted = read_note(store, graph, _COMMAND)
+    if (noted.get("name"), noted.get("again", 0)) != (name, again):
+        command: dict[str, Any] = {"name": name, "again": again, "after": len(returns_of(store, graph))}
         write_note(store, graph, _COMMAND, command)

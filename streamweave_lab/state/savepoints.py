@@ -6,6 +6,7 @@ with ordinary checkpoints, which may be damaged or pruned.
 
     graph@name          the head of a savepoint; for a run in one process, that is the whole state
     graph@name/SHARD    for a run on workers, the state of each shard (a copy of the graph for some of the keys)
+    graph@_edit-TIME    a checkpoint that is kept before an edit; see `before_edits.py`
     graph@/topic        a note: a small JSON document, in the field `config`
     graph@              in a user's own store, the index of savepoint names, as the keys of `positions`
 """
@@ -42,6 +43,10 @@ LEFT_BEHIND = "before-beginning-anew"
 """The automatic savepoint of the old state when workers start without resuming. Sinks keep no undo data for it."""
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
+
+KEPT_PREFIX = "_edit-"
+"""Begins the name of a checkpoint that is kept before an edit. No savepoint of a user can have such a name."""
+_KEPT_NAME = re.compile(rf"{KEPT_PREFIX}[0-9-]{{1,40}}")
 
 _SMALL_BYTES = 1_000_000
 """A run encodes a state up to this size anew for a savepoint. `restore_savepoint` does so with larger ones."""
@@ -82,6 +87,11 @@ def check_name(name: object) -> str:
     return name
 
 
+def check_stored_name(name: object) -> str:
+    """Return `name` if a savepoint, or a checkpoint that is kept before an edit, can have it. Raises: StateError."""
+    return name if isinstance(name, str) and _KEPT_NAME.fullmatch(name) else check_name(name)
+
+
 def _check_graph(graph: object) -> str:
     if not isinstance(graph, str):
         raise TypeError(f"savepoints are found by a graph's name, such as graph.name, not by {show(graph, 80)}")
@@ -98,7 +108,7 @@ def stored_name(graph: str, name: str, shard: int | None = None) -> str:
 
 def check_free(store: Store, graph: str, name: str) -> None:
     """Raise StateError unless `name` is valid and no savepoint of `graph` has it."""
-    if _head_info(store, graph, check_name(name)) is not None:
+    if _head_info(store, graph, check_stored_name(name)) is not None:
         raise _name_taken_error(graph, name)
 
 
@@ -180,7 +190,7 @@ def read_savepoint(store: Store, graph: str, name: str) -> Checkpoint:
 
     Raises: StateError naming the damage, or the savepoints that exist.
     """
-    head = _head_info(store, graph, check_name(name))
+    head = _head_info(store, graph, check_stored_name(name))
     if head is None:
         raise _missing_error(store, graph, name)
     if head.problems:
@@ -215,8 +225,9 @@ def list_savepoints(store: StoreOrPlace, graph: str) -> tuple[Savepoint, ...]:
 
 
 def has_savepoint(store: Store, graph: str, name: str | None = None) -> bool:
-    """Return whether a graph has the savepoint `name`, or any that a user has made. Raises: StateError."""
-    stored = _savepoint_names_in(_stored_names(store, graph), graph)
+    """Return whether a graph has the savepoint `name`, or any for which sinks keep undo data. Raises: StateError."""
+    all_names = _stored_names(store, graph)
+    stored = [*_savepoint_names_in(all_names, graph), *_savepoint_names_in(all_names, graph, _KEPT_NAME)]
     if name is None:
         names = [each for each in stored if each != LEFT_BEHIND]
     else:
@@ -224,6 +235,11 @@ def has_savepoint(store: Store, graph: str, name: str | None = None) -> bool:
     if isinstance(store, TransactionalStore):  # it really deletes, whereas other stores keep a _DELETED checkpoint
         return bool(names)
     return any(_head_info(store, graph, each) for each in names)
+
+
+def kept_names(store: Store, graph: str) -> list[str]:
+    """Return the names of the checkpoints that are kept before edits. Raises: StateError."""
+    return _savepoint_names_in(_stored_names(store, graph), graph, _KEPT_NAME)
 
 
 def _head_info(store: Store, graph: str, name: str) -> Info | None:
@@ -253,8 +269,13 @@ def delete_savepoint(store: StoreOrPlace, graph: str, name: str) -> None:
     `store` may be given as its path or URL. Raises: StateError if there is no such savepoint.
     """
     store = as_store(store, must_exist=True)
-    if _head_info(store, _check_graph(graph), check_name(name)) is None:
+    if _head_info(store, _check_graph(graph), check_stored_name(name)) is None:
         raise _missing_error(store, graph, name)
+    erase(store, graph, name)
+
+
+def erase(store: Store, graph: str, name: str) -> None:
+    """Delete whatever is stored under the name of a savepoint. Raises: StateError."""
     head = stored_name(graph, name)
     if isinstance(store, TransactionalStore):
         parts = _shard_names_in(store._stored_names(), graph, name)
@@ -264,6 +285,20 @@ def delete_savepoint(store: StoreOrPlace, graph: str, name: str) -> None:
         with _change_lock:
             store.write(Checkpoint(head, 0, SYSTEM_CLOCK.wall(), reason=_DELETED))
             store.prune(head, 1)
+            if name.startswith(KEPT_PREFIX):  # each edit has a new name, so their remains would pile up
+                _forget_name(store, graph, head)
+
+
+def _forget_name(store: Store, graph: str, head: str) -> None:
+    """Remove what is left of a deleted savepoint, as far as the store allows."""
+    if isinstance(store, FolderStore):
+        write_note(store, graph, "deleted", {})  # takes a higher id, so that the one below is not used again
+        for info in store.list(head):
+            if info.reason == _DELETED:
+                store._withdraw(info.id)
+    else:
+        names = dict.fromkeys((each for each in _stored_names(store, graph) if each != head), 0)
+        store.write(Checkpoint(stored_name(graph, ""), 0, SYSTEM_CLOCK.wall(), positions=names))
 
 
 # --- Notes: small facts about a graph, under `graph@/topic` ---
@@ -304,10 +339,10 @@ def _add_to_name_index(store: Store, graph: str, name: str) -> None:
         store.write(Checkpoint(stored_name(graph, ""), 0, SYSTEM_CLOCK.wall(), positions=names))
 
 
-def _savepoint_names_in(stored: Iterable[str], graph: str) -> list[str]:
+def _savepoint_names_in(stored: Iterable[str], graph: str, pattern: re.Pattern[str] = _NAME) -> list[str]:
     prefix = f"{graph}@"
     suffixes = [each.removeprefix(prefix) for each in stored if each.startswith(prefix)]
-    return [suffix for suffix in suffixes if _NAME.fullmatch(suffix)]  # not shards, notes or the index
+    return [suffix for suffix in suffixes if pattern.fullmatch(suffix)]  # not shards, notes or the index
 
 
 def _shard_names_in(stored: Iterable[str], graph: str, name: str) -> list[str]:

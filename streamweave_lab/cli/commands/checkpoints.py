@@ -62,7 +62,10 @@ def checkpoints() -> None:
 @click.option("--savepoints", "only_savepoints", is_flag=True, help="List only savepoints; needed with --json.")
 @json_option
 def list_(path: str | None, named: str | None, name: str | None, only_savepoints: bool, as_json: bool) -> None:
-    """List the checkpoints in a store, newest first, and whether each is intact. Savepoints follow."""
+    """List the checkpoints in a store, newest first, and whether each is intact.
+
+    Savepoints follow, and the checkpoints that are kept before edits. `run --resume NAME` goes back to one of these.
+    """
     path = path or named
     if path is None:
         raise click.UsageError("Missing argument 'STORE'.")
@@ -71,6 +74,7 @@ def list_(path: str | None, named: str | None, name: str | None, only_savepoints
         listed = [] if only_savepoints else [(graph, info) for graph in graphs for info in store.list(graph)]
         lists_savepoints = only_savepoints or not as_json  # one JSON list has only one kind of entry
         savepoints = _savepoints_of(store, graphs) if lists_savepoints else []
+        kept = [] if only_savepoints or as_json else _kept_rows(store, graphs)
         if not (listed or savepoints or only_savepoints):
             raise _no_checkpoint_error(store, path, str(name))
     if as_json:
@@ -94,6 +98,16 @@ def list_(path: str | None, named: str | None, name: str | None, only_savepoints
         put_table(("graph", "savepoint", "taken", "shards", "size", "state"), rows, right=("shards", "size"))
     elif only_savepoints:
         say(f"{path} has no savepoints")
+    if kept:
+        put_table(("graph", "kept checkpoint", "taken", "size", "before the edit"), kept, right=("size",))
+
+
+def _kept_rows(store: Store, graphs: Iterable[str]) -> list[tuple[str, ...]]:
+    """Return a row for each checkpoint that is kept before an edit."""
+    from streamweave_lab.state.before_edits import kept_checkpoints
+
+    found = [(graph, each) for graph in whole_graphs(graphs) for each in kept_checkpoints(store, graph)]
+    return [(graph, it.name, when(it.taken_at), size(it.bytes), it.edit.summary) for graph, it in found]
 
 
 @checkpoints.command()

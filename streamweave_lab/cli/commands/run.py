@@ -22,7 +22,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from streamweave_lab.cli.commands.run_options import check_options, record_argument, resume_from, run_options
+from streamweave_lab.cli.commands.run_options import (
+    check_options,
+    go_back_argument,
+    record_argument,
+    resume_from,
+    run_options,
+)
 from streamweave_lab.cli.find_store import KEEP, store_at
 from streamweave_lab.cli.options import (
     SPEC,
@@ -114,6 +120,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
     from streamweave_lab.ops.service_store import continue_in
     from streamweave_lab.ops.systemd import starting
 
+    command = _own_words(), Path.cwd()  # before --work-in changes the folder
     with ExitStack() as cleanup, ExitStack() as loading:
         loading.enter_context(starting())  # asks systemd for more time, until `loading` is closed
         kept: list[str] = []
@@ -172,6 +179,9 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
             cluster=options["cluster"],
             shards=options["shards"],
             record=record_argument(options),
+            go_back=go_back_argument(options),
+            again=options["again"] or 0,
+            command=command,
             standby=options["standby"],
             drain_warning=_drain_warning(graph, options),
         )
@@ -185,6 +195,12 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
     if not console.quiet:
         say(for_journal(sentence(ended_run.status()), "error" if code else "info"), err=True)
     sys.exit(code)
+
+
+def _own_words() -> list[str]:
+    """Return the command line of this process, as one would type it."""
+    is_module = Path(sys.argv[0]).name == "__main__.py"
+    return list(sys.orig_argv if is_module else sys.argv)
 
 
 def _drain_warning(graph: Graph, options: dict[str, Any]) -> str:

@@ -48,7 +48,19 @@ run_options = stacked(
         type=IdOrName(),
         metavar="ID|NAME",
         help="Resume from this checkpoint, or go back to this savepoint. A restart with the same NAME does not go back "
-        "again.",
+        "again. Going back to before an edit also takes the settings of that time.",
+    ),
+    click.option(
+        "--again",
+        type=click.IntRange(min=1),
+        metavar="N",
+        help="Go back to the same --resume NAME once more. A restart with the same N does not.",
+    ),
+    click.option(
+        "--go-back",
+        metavar="SIZE|off",
+        help="How much room the checkpoints before the last three edits may take in the store, each for a day; "
+        "default: 500MB.",
     ),
     click.option(
         "--fresh",
@@ -157,7 +169,8 @@ run_options = stacked(
 def check_options(options: dict[str, Any]) -> None:
     """Check that the options fit together, and apply --log to the environment. Raises: UsageError."""
     dependent_options = {
-        "checkpoint": ("checkpoint_every", "keep", "record", "fresh", "resume", "allow_changed", "standby"),
+        "checkpoint": ("checkpoint_every", "keep", "record", "go_back", "fresh", "resume", "allow_changed", "standby"),
+        "resume": ("again",),
         "cluster": ("standby", "advertise"),
         "serve": ("token_file", "allow_host", "tls_cert", "advertise"),
     }
@@ -170,6 +183,7 @@ def check_options(options: dict[str, Any]) -> None:
             raise click.UsageError(f"--{name.replace('_', '-')} suspend needs --checkpoint, to save the state there")
     _check_workers(options)
     record_argument(options)  # only to check it
+    go_back_argument(options)
     if options["fresh"] and options["resume"]:
         raise click.UsageError("--fresh starts from the beginning and --resume from a checkpoint; use only one of them")
     if bool(options["tls_cert"]) != bool(options["tls_key"]):
@@ -207,7 +221,15 @@ def _check_workers(options: dict[str, Any]) -> None:
 
 def record_argument(options: dict[str, Any]) -> bool | str:
     """Convert --record to the argument `record` of `Graph.start`: True by default, False for off, or a size."""
-    given: str | None = options["record"]
+    return _size_or_off("--record", options["record"])
+
+
+def go_back_argument(options: dict[str, Any]) -> bool | str:
+    """Convert --go-back to the argument `go_back` of `Graph.start`, in the same way."""
+    return _size_or_off("--go-back", options["go_back"])
+
+
+def _size_or_off(option: str, given: str | None) -> bool | str:
     if given is None:
         return True
     if given == "off":
@@ -215,7 +237,7 @@ def record_argument(options: dict[str, Any]) -> bool | str:
     from streamweave_lab.engine.events.recording import record_bytes
 
     try:
-        record_bytes(given, needs="--record needs off")  # only to check the size
+        record_bytes(given, needs=f"{option} needs off")  # only to check the size
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     return given

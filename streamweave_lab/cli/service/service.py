@@ -11,7 +11,7 @@ checkpoint, from which a later run resumes. A "savepoint" is a checkpoint with a
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -22,6 +22,7 @@ from rich.console import Console
 
 from streamweave_lab.actor import SIGNAL_BY_ACTOR, acting
 from streamweave_lab.cli.errors import as_cli_options
+from streamweave_lab.cli.service.back_command import back_command
 from streamweave_lab.cli.service.progress_bar import progress_view, watch
 from streamweave_lab.cli.service.serving import Serving
 from streamweave_lab.cli.service.signals import OnTerm, handle_signals
@@ -30,14 +31,17 @@ from streamweave_lab.engine.events.abandoned import keep_exit_code
 from streamweave_lab.engine.events.event_log import observe_all
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.readings.read_losses import warns_of_trouble
+from streamweave_lab.engine.replacing.earlier_settings import changes_between
 from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.launch.going_back import config_at, offer_ways_back
 from streamweave_lab.ops.logs.journal import for_journal
 from streamweave_lab.ops.logs.records import message
 from streamweave_lab.ops.systemd import notifying, starting
 from streamweave_lab.showing import printable
 from streamweave_lab.state.outages import impatiently
 from streamweave_lab.state.savepoint_returns import has_gone_back, note_command
+from streamweave_lab.state.savepoints import KEPT_PREFIX
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.losses import LOSS_WARNINGS, warns_of_data
 
@@ -125,6 +129,12 @@ class Headless:
     """A sentence to report at the start, if SIGTERM would cut results short."""
     standby: bool = False
     """Whether to wait while another coordinator leads the run on the `cluster`, and then to take over."""
+    go_back: bool | int | str = True
+    """Whether to keep the checkpoints before edits, or their greatest size."""
+    again: int = 0
+    """Tells this start from earlier ones with the same `resume`, which have gone back already."""
+    command: tuple[Sequence[str], Path] | None = None
+    """The words that have started this process, and its folder then."""
 
     async def run(self, console: Console) -> Run:
         """Run until the sources end or a signal ends the run. Prints progress to `console`, and returns the ended run.
@@ -145,15 +155,18 @@ class Headless:
         with _printing_events(self.graph.name, say, prints_start=bool(self.resume)):
             # `acting` names the author in the run's events. `starting` asks systemd for time while state is restored.
             with acting("cli"), starting():
+                resume = self._resume_point(say)
                 run = self.graph.start(
-                    self.config,
+                    self._config_for(resume, say),
                     store=self.store,
                     checkpoint_every=self.checkpoint_every,
-                    resume=self._resume_point(say),
+                    resume=resume,
                     allow_changed=self.allow_changed,
                     at_end=self.at_end,
                     record=self.record,
+                    go_back=self.go_back,
                 )
+            self._offer_command(run)
             if self.store is None:  # the process ends with the run, so what that kept in memory would be lost
                 run.execution.keeps_work = None
             # This order matters at the end: systemd is notified before the probes stop answering, and signals are
@@ -173,19 +186,22 @@ class Headless:
             self.serving.check(self.graph.name)  # raises now, before the run starts, if it cannot be served
         with _printing_events(self.graph.name, say, prints_start=True):
             with acting("cli"):
+                resume = self._resume_point(say)
                 run = start_on_workers(
                     self.graph,
-                    self.config,
+                    self._config_for(resume, say),
                     workers=self.workers,
                     cluster=self.cluster,
                     shards=self.shards,
                     store=self.store,
                     checkpoint_every=self.checkpoint_every,
-                    resume=self._resume_point(say),
+                    resume=resume,
                     allow_changed=self.allow_changed,
                     record=self.record,
+                    go_back=self.go_back,
                     standby=self.standby,
                 )
+            self._offer_command(run)
             with handle_signals(run, self.drain_timeout, say, self.verify, self.on_term):
                 async with self._optional_services(run), self._served(run):
                     with notifying(run):
@@ -194,6 +210,22 @@ class Headless:
                             say(f"{run.name}: scheduler at {run.scheduler}")
                         await watch(run, run.over(), progress_view(console))
         return run
+
+    def _offer_command(self, run: LocalRun | ClusterRun) -> None:
+        """Have the run answer with a command when it is asked to go back, because this process would end with it."""
+        if self.store is not None and self.command is not None:
+            offer_ways_back(
+                run, self.store, partial(back_command, *self.command, self.store, self.graph.name), self.config
+            )
+
+    def _config_for(self, resume: bool | int | str, say: Callable[[str], None]) -> Config | None:
+        """Return the configuration to start with. Going back to before an edit takes the settings of that time."""
+        if self.store is None or not isinstance(resume, str) or not resume.startswith(KEPT_PREFIX):
+            return self.config
+        config = config_at(self.store, self.graph, resume, self.config)
+        if changes := "; ".join(changes_between(self.config, config)):
+            say(f"{self.graph.name}: takes the settings from before that edit: {changes}")
+        return config
 
     def _resume_point(self, say: Callable[[str], None]) -> bool | int | str:
         """Return what to resume from: usually `self.resume`.
@@ -210,13 +242,13 @@ class Headless:
                 note_command(self.store, graph, name=None)  # this start names no savepoint
             return self.resume
         name = self.resume
-        if has_gone_back(self.store, graph, name):
+        if has_gone_back(self.store, graph, name, self.again):
             say(
                 f"{graph}: an earlier start went back to savepoint {name!r}, so this one continues from the newest "
-                f"checkpoint; to go back again, first start once without --resume"
+                f"checkpoint; to go back again, add --again {self.again + 1}"
             )
             return True  # the newest checkpoint
-        note_command(self.store, graph, name)
+        note_command(self.store, graph, name, self.again)
         return name
 
     @asynccontextmanager

@@ -55,6 +55,7 @@ class ShardsTarget:
         has_barrier = not only_tunes(cluster.config, proposal.config)
         if has_barrier and not proposal.undoes_harm and (hangs := hanging_calls(cluster.status)):
             return Refused(hangs)
+        await cluster.copy_before_edit()
         before, self.stored = self.stored, proposal
         try:  # the store comes first, because a shard that starts without a coordinator reads it there
             await cluster.store.call(handover.write, cluster.log, handover.of_run(cluster))

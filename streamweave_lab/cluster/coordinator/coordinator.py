@@ -41,15 +41,18 @@ from streamweave_lab.cluster.coordinator.roster import MISSING_SECONDS, RESTART_
 from streamweave_lab.cluster.coordinator.store_access import StoreAccess
 from streamweave_lab.cluster.messages import Job, Orders, WorkerAnswer, pack_job
 from streamweave_lab.cluster.resuming import backups
+from streamweave_lab.cluster.resuming.before_edit import copy_newest
 from streamweave_lab.cluster.resuming.beginning import Beginning
 from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.config.secrets import Secrets
+from streamweave_lab.engine.checkpoints.edit_keeper import AHEAD_SECONDS, EditKeeper
 from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.events.recording import Recording
 from streamweave_lab.engine.events.trends import TrendWatch, warn_of_no_matches
 from streamweave_lab.engine.execution_parts import Reloads
 from streamweave_lab.engine.lifecycle import Lifecycle, State
+from streamweave_lab.engine.questions.going_back import WaysBack
 from streamweave_lab.engine.reconfigure.changes import Changes
 from streamweave_lab.engine.replacing.notebook_edits import watch_cells
 from streamweave_lab.engine.replacing.paid_calls import PATIENCE_SECONDS
@@ -138,6 +141,9 @@ class Coordinator:
         self.trends = TrendWatch(job.plan.graph, self.events)
         self.recording: Recording | None = None
         self._record_bytes = 0
+        self.edit_keeper: EditKeeper | None = None
+        """Keeps the state before edits. None unless the store is the user's."""
+        self.ways_back: WaysBack | None = None
         self.status = self._status()
         watch_cells()  # in a notebook, notice when a cell edits the code of a node
 
@@ -220,6 +226,9 @@ class Coordinator:
         except Exception as error:  # nobody awaits this task, so the Status reports the error
             if self.orders.wanted == "run" or not is_locked_or_away(error):  # else it was ended while it waited
                 self.error = error if isinstance(error, StreamweaveError) else StreamweaveError(show_error(error))
+        if self.edit_keeper is not None:
+            self.edit_keeper.end()
+            await self.edit_keeper.settled()
         await self._end()
 
     async def _lead(self, make_room: Callable[[], Coroutine[Any, Any, None]]) -> bool:
@@ -312,6 +321,17 @@ class Coordinator:
         me = ref(self)  # weak, so that the recording does not keep an ended run alive
         self.recording = Recording(self, attrgetter("status"), loop)
         self.recording.keep_in(self.store.unchecked, limit, lambda: (run := me()) is not None and run._has_lease())
+
+    def keep_before_edits(self, loop: asyncio.AbstractEventLoop, limit: int) -> None:
+        """Keep the state before each edit in at most `limit` bytes of the store. Call this before `live`."""
+        copy_before = (lambda: keeper.copied_ahead()) if limit else None
+        keeper: EditKeeper = EditKeeper(self, self.store.unchecked, limit, copy_before, loop)
+        self.edit_keeper = keeper
+
+    async def copy_before_edit(self, seconds: float = AHEAD_SECONDS) -> None:
+        """Copy the state for an edit that is about to be made. This never fails, and waits at most `seconds`."""
+        if self.edit_keeper is not None:
+            await self.edit_keeper.copy_ahead(partial(copy_newest, self.log, self.edit_keeper.limit), seconds)
 
     def _has_lease(self) -> bool:
         lease = self.store.lease

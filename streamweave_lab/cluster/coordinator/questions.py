@@ -15,6 +15,7 @@ from streamweave_lab.cluster.coordinator import shard_verbs
 from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.questions.code import CodeQuestion
+from streamweave_lab.engine.questions.going_back import BackQuestion
 from streamweave_lab.engine.questions.incidents import IncidentsQuestion
 from streamweave_lab.engine.questions.routing import on_loop
 from streamweave_lab.engine.questions.settings import SettingsQuestion
@@ -32,6 +33,7 @@ class ClusterInsight:
     def __init__(self, cluster: Coordinator, loop: AbstractEventLoop) -> None:
         self._cluster = cluster
         self._loop = loop
+        self.ways_back = cluster.ways_back
 
     def ask(self, question: Question[T]) -> Future[T]:
         """Answer from the graph or the Status if that is enough; else ask the shards, and join their answers.
@@ -49,6 +51,8 @@ class ClusterInsight:
         if isinstance(question, IncidentsQuestion):  # the coordinator judges the run
             incidents = outcome_of(lambda: question.among(cluster.trends.incidents(), SYSTEM_CLOCK.wall()))
             return cast("Future[T]", incidents)
+        if isinstance(question, BackQuestion):
+            return on_loop(self._loop, question.answer_from(cluster.ways_back))
         if cluster.lifecycle.over or question.is_in_status:
             return outcome_of(lambda: question.without_nodes(cluster.status))
         return on_loop(self._loop, shard_verbs.ask(cluster, question))

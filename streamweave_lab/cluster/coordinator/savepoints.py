@@ -35,7 +35,7 @@ async def save(cluster: Coordinator, name: str) -> Savepoint:
             _refuse_if_a_call_hangs(cluster, name)
         state = await asyncio.to_thread(_read_state, log, cluster.run_number, name)
     saved = await asyncio.to_thread(_write_savepoint, log, name, state)
-    cluster.events.add("savepoint.saved", f"savepoint {name!r} saved; resume={name!r} goes back to it")
+    cluster.events.add("savepoint.saved", f"savepoint {name!r} saved; resume={name!r} goes back to it", subject=name)
     return saved
 
 

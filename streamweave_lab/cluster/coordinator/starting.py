@@ -24,6 +24,7 @@ from streamweave_lab.errors import StateError, UnreachableError
 if TYPE_CHECKING:
     from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 
+_COPY_SECONDS = 60.0
 _VERIFY_SECONDS = 300.0
 """How long a worker may take to check the last commits for damage."""
 
@@ -168,8 +169,22 @@ async def begin(cluster: Coordinator) -> None:
         cluster.events.add("run.began_anew", warning, level="warning")
     for event, message, level, node in beginning.warnings():
         cluster.events.add(event, message, level=level, node=node)
+    is_edit = await _copy_if_edited(cluster)
     await cluster.store.insist(beginning.begin, cluster.plan, cluster.run_number, cluster.reloads.version)
     if differs := await cluster.store.insist(beginning.differs, cluster.plan.graph, cluster.config):
         cluster.events.add("config.differs", differs, level="warning")
+    if (keeper := cluster.edit_keeper) is not None:
+        keeper.begin(keeper.copied_ahead() if is_edit else None)
     await cluster.begin_record()
     cluster.let_shards_begin()
+
+
+async def _copy_if_edited(cluster: Coordinator) -> bool:
+    """Copy the newest state if the run resumes from it with other code or settings, and return whether it does."""
+    beginning = cluster.beginning
+    if cluster.edit_keeper is None or beginning.resume is not True:
+        return False
+    differs = await cluster.store.insist(beginning.will_differ, cluster.plan.graph, cluster.config)
+    if is_edit := differs or cluster.edit_keeper.is_start_an_edit:
+        await cluster.copy_before_edit(_COPY_SECONDS)
+    return bool(is_edit)

@@ -201,6 +201,11 @@ class Beginning:
         if way_back is not None and not way_back.is_noted:  # the store keeps a list of the returns to savepoints
             note_return(self.log.store, way_back.name, way_back.savepoint, SYSTEM_CLOCK.wall())
 
+    def will_differ(self, graph: Graph, config: Config | None) -> bool:
+        """Return whether `differs` is going to find anything. Call this before `begin`."""
+        resumed = self._moved or (self.log.description() if self._continues_in_place else None)
+        return resumed is not None and bool(config_differs(resumed, graph, config))
+
     def differs(self, graph: Graph, config: Config | None) -> str:
         """Return how the configuration differs from that of the state; "" if it does not. Call this after `begin`."""
         last_commit = self.log.description()  # a checkpoint without the state of its nodes

@@ -17,7 +17,7 @@ from streamweave_lab.cluster.plan.shard_graph import shard_name
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.engine.resuming.stored_state import Head, StoredBlock, WholeState
 from streamweave_lab.errors import StateError
-from streamweave_lab.state.savepoints import as_head_of_workers, stored_name
+from streamweave_lab.state.savepoints import Savepoint, as_head_of_workers, stored_name
 from streamweave_lab.state.store import Checkpoint
 from streamweave_lab.state.stores.database import Database
 
@@ -46,15 +46,17 @@ def write_copy(log: ShardLog, db: Database, name: str, state: WholeState) -> Non
     log.store.write_in(db, state.head.as_checkpoint(stored_name(log.graph, name)))
 
 
-def copy_current(log: ShardLog, db: Database, name: str, *, as_savepoint: bool = False) -> None:
+def copy_current(log: ShardLog, db: Database, name: str, *, as_savepoint: bool = False) -> Savepoint:
     """Copy the state that the shards have committed to a name that is not in use. No shard may commit meanwhile."""
     head = _read_current_head(log, db)
+    size = 0
     for shard, id_ in head.commits.items():
-        log.store.copy_in(db, shard_name(log.graph, shard), id_, stored_name(log.graph, name, shard))
+        size += log.store.copy_in(db, shard_name(log.graph, shard), id_, stored_name(log.graph, name, shard)).bytes
     stored = head.as_checkpoint(stored_name(log.graph, name))
     if as_savepoint:
         stored = as_head_of_workers(stored, head.shards)  # marks it as a savepoint that is divided among shards
     log.store.write_in(db, stored)
+    return Savepoint(log.graph, name, head.taken_at, size + stored.bytes, head.shards)
 
 
 def id_of_copy(log: ShardLog, db: Database, name: str, shard: int | None = None) -> int | None:

@@ -43,7 +43,7 @@ async def save(run: LocalRun, checkpointer: CheckpointScheduler, name: str) -> S
         raise StateError(f"savepoint {name!r} of {run.name} was not saved: {report.problem}")
     saved = await call_store(partial(_copy_newest, writer.store, run.name, name, report.id))
     writer.has_savepoints = True
-    run.execution.events.add("savepoint.saved", f"savepoint {name!r} saved")
+    run.execution.events.add("savepoint.saved", f"savepoint {name!r} saved", subject=name)
     return saved
 
 

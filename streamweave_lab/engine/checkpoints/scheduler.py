@@ -18,6 +18,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterator
+from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import Context
 from dataclasses import replace
@@ -85,7 +86,7 @@ class CheckpointScheduler:
         checkpoints `are_needed`, because a sink or a shard can send nothing on without them."""
         if isinstance(writer, StoreWriter):
             # While the graph has savepoints, sinks must keep what they need to take their rows back.
-            self.commits.keep_journals(lambda: writer.has_savepoints)
+            self.commits.keep_journals(lambda: writer.has_savepoints or writer.has_kept())
         self.gate: asyncio.Event | None = None
         """Given to a shard before its start. Nothing outside is changed until it is set, when all shards are ready."""
         self.is_prepared = False
@@ -107,7 +108,9 @@ class CheckpointScheduler:
         self._is_taking = False
         """Whether a checkpoint that the timer has started is under way."""
         self._is_ending = False
+        self._begun: Future[None] = Future()
         run.on_end(self._cancel_timer)
+        run.on_end(self._end_wait_for_start)
         run.core.needs_final_snapshots = writer is not None or self.commits.are_needed
         if writer is not None and writer.takes_pieces:
             # The store can save only the keys that have changed, so the nodes must keep track of them.
@@ -141,7 +144,7 @@ class CheckpointScheduler:
             # The run's history in the store must begin before the sources open, and that needs waiting.
             must_write_history = run.recording is not None and run.recording.is_written
             if self._start_without_waiting() and not must_write_history:
-                run.core.open_sources()
+                self._open_sources()
             elif run.loop is None or (self.commits.is_virtual and self.gate is None and self._ask_at_once()):
                 self._run_now(self._start())
             else:
@@ -217,7 +220,27 @@ class CheckpointScheduler:
             await self._do_steps(steps.undoings)
             if run.recording is not None:
                 await run.recording.begin()
-            run.core.open_sources()
+            self._open_sources()
+
+    def _open_sources(self) -> None:
+        """End the start. Only now is the state before an edit kept, because a start that fails changes nothing."""
+        run, resume, writer = self._run, self._run.resume_from, self._writer
+        if run.edit_keeper is not None and isinstance(writer, StoreWriter) and not run.lifecycle.over:
+            if resume is None or resume.way_back is not None:  # going back gives up the work before this start
+                run.edit_keeper.begin(None)
+            else:
+                writer.resumed = resume.id, resume.taken_at
+                run.edit_keeper.begin(writer.copier(run.name, run.edit_keeper.limit, is_for_start=True))
+        run.core.open_sources()
+        self._end_wait_for_start()
+
+    def _end_wait_for_start(self) -> None:
+        if not self._begun.done():
+            self._begun.set_result(None)
+
+    async def begun(self) -> None:
+        """Wait until the sinks have started and the sources are open, or the start has failed. On any loop."""
+        await asyncio.shield(asyncio.wrap_future(self._begun))
 
     async def _ask_sources(self) -> None:
         """Find out whether the sinks may remove their later rows. Wait for a server that is away."""

@@ -19,9 +19,10 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.changed_keys import LoggedState
 from streamweave_lab.errors import StateError, StoreHeldError, user_failure
 from streamweave_lab.showing import show, show_text
+from streamweave_lab.state.before_edits import check_size, copy_checkpoint
 from streamweave_lab.state.outages import is_locked_or_away
 from streamweave_lab.state.pieces import takes_pieces
-from streamweave_lab.state.savepoints import has_savepoint
+from streamweave_lab.state.savepoints import Savepoint, has_savepoint
 from streamweave_lab.state.store import Checkpoint, EncodedState, GraphLease, Info, Reason, Store
 from streamweave_lab.state.stores.database import PREDECESSORS
 from streamweave_lab.status.signals.figures import CheckpointRecord
@@ -163,6 +164,10 @@ class StoreWriter(CheckpointWriter):
         """The size of the last checkpoint."""
         self.has_savepoints = True
         """Whether the store may have a savepoint (a named checkpoint) of the graph; True until that was looked up."""
+        self.has_kept: Callable[[], bool] = lambda: False
+        """Whether this run keeps a checkpoint before an edit, of which `has_savepoints` learns only later."""
+        self.resumed: tuple[int, float] | None = None
+        """The id and the time of the checkpoint from which the run has resumed."""
 
     def take(self, graph: str, alive: Callable[[], bool]) -> None:
         """Take the store's lease for this graph. Call this at the start, before anything is read from the store.
@@ -211,6 +216,21 @@ class StoreWriter(CheckpointWriter):
             with suppress(Exception):  # the checkpoint is written all the same
                 self.has_savepoints = has_savepoint(self.store, cut.graph)
         return info
+
+    def copier(self, graph: str, limit: float, *, is_for_start: bool = False) -> Callable[[str], Savepoint]:
+        """Return a call that copies the checkpoint which is the newest now, or the resumed one, to a given name."""
+        store, resumed = self.store, self.resumed
+        own_id, size = (None, 0) if is_for_start else (self.last_id, self.last_bytes)
+
+        def copy(name: str) -> Savepoint:
+            check_size(size, limit)  # before a large state is read
+            if own_id is not None:
+                return copy_checkpoint(store, graph, own_id, name, limit)
+            if resumed is None:
+                raise StateError("the run has no checkpoint yet")
+            return copy_checkpoint(store, graph, resumed[0], name, limit, taken_at=resumed[1])
+
+        return copy
 
     def earlier(self, graph: str) -> Checkpoint | None:
         """Return the newest checkpoint, if it can be read."""

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R = TypeVar("R", bound="BaseRun")
 
-_DEFAULTS = {"host": "loop", "at_end": "close", "record": True, "allow_changed": False}
+_DEFAULTS = {"host": "loop", "at_end": "close", "record": True, "go_back": True, "allow_changed": False}
 _ATTRIBUTES = {"config": "config", "store": "store", "cluster": "scheduler"}
 """Where a run has the value of an option, for values that have no variable and cannot be written out."""
 _MAY_HAVE_SECRET = re.compile(rf"""://\S*[@?]|(?:{TELLING_WORDS})\w*["']?\s*[=:]\s*\w?["']""", re.IGNORECASE)

@@ -15,6 +15,7 @@ from streamweave_lab.engine.questions.code import CodeQuestion
 from streamweave_lab.engine.questions.data.describe import DescribeQuestion, ExamplesQuestion
 from streamweave_lab.engine.questions.data.hot_keys import HotKeysQuestion
 from streamweave_lab.engine.questions.dead_letters import DeadLettersQuestion
+from streamweave_lab.engine.questions.going_back import GoingBackQuestion, PlacesQuestion
 from streamweave_lab.engine.questions.incidents import IncidentsQuestion
 from streamweave_lab.engine.questions.late import LateQuestion
 from streamweave_lab.engine.questions.profile import ProfileQuestion
@@ -30,6 +31,8 @@ _KINDS: tuple[type[Question[Any]], ...] = (
     IncidentsQuestion,
     CodeQuestion,
     DeadLettersQuestion,
+    PlacesQuestion,
+    GoingBackQuestion,
 )
 QUESTIONS = {kind.name: kind for kind in _KINDS}
 """The questions that a console's page may ask by name, and whose HTTP routes are generated from their classes.

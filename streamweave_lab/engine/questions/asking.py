@@ -9,20 +9,31 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import datetime
 from enum import Enum
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol, Self, TypeVar, cast
 
 from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.engine.questions.data.describe import DescribeQuestion
 from streamweave_lab.engine.questions.data.hot_keys import HotKeysQuestion
 from streamweave_lab.engine.questions.dead_letters import DeadLettersQuestion
+from streamweave_lab.engine.questions.going_back import (
+    GoingBack,
+    GoingBackQuestion,
+    Place,
+    Places,
+    PlacesQuestion,
+    WaysBack,
+    check_plan,
+)
 from streamweave_lab.engine.questions.incidents import IncidentsQuestion
 from streamweave_lab.engine.questions.profile import ProfileQuestion
-from streamweave_lab.engine.questions.routing import answer_of
+from streamweave_lab.engine.questions.routing import answer_of, insight_into
 from streamweave_lab.engine.questions.state import StateQuestion
+from streamweave_lab.engine.verbs.decorators import awaiting
+from streamweave_lab.errors import StateError
 from streamweave_lab.operators.contents.key_texts import key_text
 from streamweave_lab.operators.dead_letters.groups import Letters
-from streamweave_lab.showing import did_you_mean, some_of
+from streamweave_lab.showing import did_you_mean, show, some_of
 from streamweave_lab.status.data.description import Description
 from streamweave_lab.status.data.hot_keys import HotKeys
 from streamweave_lab.status.document import Status
@@ -166,6 +177,60 @@ class Asking(Protocol):
         Raises: KeyError for an unknown node; ValueError if it has no key, or for a wrong number of seconds.
         """
         return await _answer(self, HotKeysQuestion(node, seconds=as_seconds("hot_keys", "seconds", seconds)))
+
+    async def places(self) -> Places:
+        """Return the places to go back to, the newest first: savepoints, and the checkpoints before the last edits.
+
+        With a store, the last checkpoint before each of the last three edits is kept for a day; see `go_back=` of
+        `start`. An edit is a new version of the settings or the tuning, or a start that resumes with other code or
+        settings. The event savepoint.not_kept says why one is missing.
+
+        Raises: StateError if the store cannot be read.
+        """
+        return await answer_of(self, PlacesQuestion())
+
+    async def plan_going_back(self, place: Place | str, *, allow_changed: bool = False) -> GoingBack:
+        """Return what `go_back` would do, and change nothing.
+
+        The answer says what each source reads again, what each sink takes back or repeats, which settings will be in
+        force, and whether it is refused. For a service it has the `command`.
+
+        Raises: ValueError for an unknown place; StateError if the store cannot be read.
+        """
+        return await answer_of(self, GoingBackQuestion(_name_of(place), allow_changed))
+
+    @awaiting
+    async def go_back(self, place: Place | str, *, allow_changed: bool = False) -> Self:
+        """Give up all work since a place, and return the new run that does it again. Also after an end or a failure.
+
+            run = await run.go_back((await run.places())[0])
+
+        The new run has this one's code, store and options, and the settings from before the edit, or those of the
+        savepoint. Secrets stay as they are. After a bad edit of code, first start the corrected code, and then go back
+        to the place before the bad edit.
+
+        It is refused if a source cannot send its items again, if nodes with state were added or removed, or if an
+        earlier return has given up that place. `allow_changed=True` accepts these. A refusal changes nothing.
+
+        Raises: StateError if it is refused, and with the command for a service or an attached run; ValueError for an
+        unknown place; what `start` raises.
+        """
+        ways: WaysBack | None = getattr(insight_into(self), "ways_back", None)
+        if ways is not None:
+            return cast("Self", await ways.go(self, _name_of(place), allow_changed))
+        name = self.status().graph
+        check_plan(name, await self.plan_going_back(place, allow_changed=allow_changed))
+        call = f"go_back({_name_of(place)!r}{', allow_changed=True' if allow_changed else ''})"
+        raise StateError(
+            f"run {name!r} belongs to another process, and stays as it is; to go back, run this there: "
+            f"run = await sw.runs()[{name!r}].{call}"
+        )
+
+
+def _name_of(place: Place | str) -> str:
+    if not isinstance(place, Place | str):
+        raise TypeError(f"a place is one of `await run.places()`, or its name, not {show(place, 80)}")
+    return place if isinstance(place, str) else place.name
 
 
 def _port_named(status: Status, name: str) -> str:

@@ -59,6 +59,7 @@ class LocalInsight:
 
     def __init__(self, run: Execution) -> None:
         self.run = run
+        self.ways_back = run.ways_back
 
     def ask(self, question: Question[T]) -> Future[T]:
         """Answer in this thread if the question allows that, and else on the run's event loop."""

@@ -174,7 +174,7 @@ class Replacing:
         self._warn_of_other_items(run, resume)
         if isinstance(previous, LocalRun) and self._shares_store(previous):
             saved = previous.execution.last_checkpoint
-            if saved is not None and saved.id == resume.id:
+            if resume.way_back is not None or (saved is not None and saved.id == resume.id):
                 previous.execution.succession.continued_by(run, run.execution.events.blame)
 
     def _use_up_what_is_left(self, run: LocalRun) -> None:

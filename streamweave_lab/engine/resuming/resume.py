@@ -20,6 +20,7 @@ from typing import Any, Protocol, cast
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.checkpoints.commit_calls import needs_commits
+from streamweave_lab.engine.checkpoints.edit_keeper import kept_bytes
 from streamweave_lab.engine.checkpoints.scheduler import CHECKPOINT_SECONDS
 from streamweave_lab.engine.checkpoints.writer import StoreWriter
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
@@ -40,7 +41,7 @@ from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
 from streamweave_lab.showing import how_many, show
-from streamweave_lab.state.savepoints import check_name
+from streamweave_lab.state.savepoints import check_stored_name
 from streamweave_lab.state.store import Checkpoint, Store
 
 ResumeChoice = bool | int | str | Checkpoint
@@ -73,6 +74,8 @@ class CheckpointOptions:
     """What to do with open windows when the sources have ended: "close" them, or "suspend" the run."""
     record: bool | int | str = True
     """Whether the store also keeps the run's history, or the size limit of that history."""
+    go_back: bool | int | str | None = None
+    """Whether the store keeps the checkpoints before edits, or their size limit. None leaves those of other runs."""
     may_hand_over: bool = False
     """Whether `resume=True` may do without a store, because the run replaces an earlier one on an event loop."""
     find_resume: ResumeFinder | None = None
@@ -85,6 +88,8 @@ class CheckpointOptions:
 
     def __post_init__(self) -> None:
         record_bytes(self.record, has_store=self.store is not None)  # only for its errors
+        if self.go_back is not None and kept_bytes(self.go_back) and self.go_back is not True and self.store is None:
+            raise ValueError("go_back= needs a store=, such as sw.SqliteStore(path), to keep checkpoints in")
         if self.store is not None and not isinstance(self.store, Store):
             raise StateError(f"store= needs a store, such as sw.SqliteStore(path), not {show(self.store)}")
         if self.at_end not in ("close", "suspend"):
@@ -132,7 +137,7 @@ def resume_choice(resume: object) -> ResumeChoice:
         return resume or False
     if isinstance(resume, str):
         with suppress(StateError):  # a text that is no valid name of a savepoint gets the error below
-            return check_name(resume)
+            return check_stored_name(resume)
     raise StateError(
         f"resume= needs True for the newest checkpoint, an id as a number, or the name of a savepoint, not "
         f"{show(resume, 80)}"

@@ -24,12 +24,14 @@ from contextlib import nullcontext, suppress
 from contextvars import copy_context
 from dataclasses import dataclass
 from functools import partial
+from math import inf
 from weakref import ref
 
 from streamweave_lab.actor import clear_actor
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.checkpoints.commit_calls import STORE
+from streamweave_lab.engine.checkpoints.edit_keeper import EditKeeper, kept_bytes
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, StoreWriter
 from streamweave_lab.engine.core.columns.plan import Audience
 from streamweave_lab.engine.core.failures.memory_reserve import hold_reserve
@@ -182,6 +184,7 @@ class StartOptions:
         if any(runner.facts.makes_calls for runner in run.core.runners):
             execution.before_halt(partial(_leave_unsaved_results, execution))
         self._add_recording(run)
+        self._add_edit_keeper(run)
         if run.checkpointer is not None:
             run.on_end(run.checkpointer.leave)  # releases the lease; last, because the recording needs it
         return run
@@ -196,6 +199,19 @@ class StartOptions:
         """Give a run that has not begun the values that `resume` takes from the earlier run, and return `resume`."""
         run.changes.begin_with(self.config if resume is None or resume.carried is None else resume.carried.config)
         return resume
+
+    def _add_edit_keeper(self, run: LocalRun) -> None:
+        """Let a run with a store keep the checkpoints before its edits. One of `run_to_end` only deletes old ones."""
+        writer, go_back = run.checkpoints, self.checkpointing.go_back
+        if not isinstance(writer, StoreWriter):
+            return
+        limit = inf if go_back is None else kept_bytes(go_back)
+        loop = run.loop if run.core.clock is SYSTEM_CLOCK else None
+        copy_before = None if go_back is None or not limit else partial(writer.copier, run.name, limit)
+        keeper = run.execution.edit_keeper = EditKeeper(run.execution, writer.store, limit, copy_before, loop)
+        weak_keeper = ref(keeper)  # it refers to the writer
+        writer.has_kept = lambda: (alive := weak_keeper()) is None or alive.has_kept
+        run.on_end(keeper.end)
 
     def _add_recording(self, run: LocalRun) -> None:
         """Let the run record its history: in its store if it has one, and else only in memory on request."""

@@ -138,7 +138,7 @@ def gone_on(store: SqliteStore, config: Config | None) -> list[tuple[str, str, s
     """What a run that goes on with `config` tells of itself when it starts."""
 
     async def main() -> list[tuple[str, str, str]]:
-        run = sums().start(config, store=store, resume=True)
+        run = sums().start(config, store=store, resume=True, go_back=False)
         told = [(each.event, each.level, each.message) for each in reversed(run.events)]
         await asyncio.sleep(1)
         await run.suspend()

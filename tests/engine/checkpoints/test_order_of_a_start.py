@@ -54,7 +54,7 @@ def has_begun(run):
 @in_virtual_time
 async def test_a_new_sink_begins_before_the_first_checkpoint_and_an_old_one_goes_back_after_it():
     store = await after_a_run(Feed(), Table("old"))
-    run = start(Feed(), Table("old"), Table("new"), store=store, resume=True, allow_changed=True)
+    run = start(Feed(), Table("old"), Table("new"), store=store, resume=True, allow_changed=True, go_back=False)
     entries = diary.take("checks", "begins", "save", "told", "back")
     assert sorted(entries[:2]) == ["new checks", "old checks"]
     assert entries[2:] == ["new begins", "save start", "feed told", "old goes back"]

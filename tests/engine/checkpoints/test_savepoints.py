@@ -171,7 +171,7 @@ def test_without_a_savepoint_a_journal_forgets_and_an_old_checkpoint_is_refused(
     sink, rows = output
     work(version("old", sink), store, 3)
     old = store.latest("g")
-    work(version("new", sink), store, 20, resume=True)
+    work(version("new", sink), store, 20, resume=True, go_back=False)
     before = rows()
     with pytest.raises(StateError, match="too old"):
         version("old", sink).run_to_end(store=store, resume=old)

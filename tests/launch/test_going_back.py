@@ -1,0 +1,330 @@
+"""A run goes back to before an edit, or to a savepoint, and says beforehand what that does."""
+
+import asyncio
+from contextlib import closing
+
+import pytest
+from pydantic import SecretStr
+
+import streamweave_lab as sw
+from streamweave_lab.connectors import JSONLines
+from streamweave_lab.errors import RunFailedError, StateError
+from streamweave_lab.testing.loop import run_virtual
+from tests.launch.ledgers import ORDERS, expected, ledger, overtaxed, shop, taxed
+from tests.waiting import until
+
+
+@pytest.fixture
+def store(tmp_path, monkeypatch):
+    """With it, a sink's journal reaches only two checkpoints back unless something is kept."""
+    monkeypatch.setattr("streamweave_lab.connectors.sql.sqlite.journal._SNAPSHOTS_KEPT", 2)
+    monkeypatch.setattr("streamweave_lab.connectors.files.write.lines.record._MAX_ENTRIES", 2)
+    with closing(sw.SqliteStore(tmp_path / "state.db", keep=2)) as made:
+        yield made
+
+
+async def ruined(graph, store, config=None, **options):
+    """Return a run that has worked for 10 s, and for 20 s more with a ruinous setting."""
+    run = graph.start(config, store=store, checkpoint_every=2, **options)
+    await asyncio.sleep(10.5)
+    assert (await run.configure(minimum=0)).applied
+    await asyncio.sleep(20)
+    return run
+
+
+@pytest.mark.parametrize("kind", ["sqlite", "csv", "jsonl"])
+def test_after_going_back_the_ledger_is_as_if_the_ruinous_setting_had_never_been(kind, store, tmp_path):
+    sink, rows = ledger(kind, tmp_path)
+
+    async def main():
+        run = await ruined(shop(sink), store)
+        assert set(rows()) - set(expected())
+        new = await run.go_back((await run.places())[0])
+        assert (run.status().state, sw.runs()["shop"], run.execution.succession.successor) == ("stopped", new, new)
+        assert (new.config.minimum, new.store, new.checkpoints.every) == (10, store, 2)
+        await new.done()
+
+    run_virtual(main())
+    assert rows() == expected()
+
+
+def test_the_plan_says_what_happens_and_changes_nothing(store, tmp_path):
+    sink, rows = ledger("sqlite", tmp_path)
+
+    async def main():
+        run = await ruined(shop(sink), store)
+        before = rows()
+        (place,) = await run.places()
+        plan = await run.plan_going_back(place.name)
+        assert (rows(), run.status().state, run.config.minimum) == (before, "running", 0)
+        await run.stop()
+        return place, plan, next(event for event in run.events if event.event == "config.applied")
+
+    place, plan, edit = run_virtual(main())
+    assert (place.edit.event, place.edit.at, place.edit.version) == ("config.applied", edit.at, 2)
+    assert (plan.place, plan.refused, plan.command, plan.can_insist, plan.notes) == (place, (), "", False, ())
+    assert (plan.settings, plan.changes) == ({"minimum": "10"}, ("minimum: 0 → 10",))
+    assert [(each.node, each.items) for each in (*plan.sources, *plan.sinks)] == [("orders", 20), ("ledger", None)]
+    assert "removes the rows" in plan.sinks[0].sentence
+    assert all(text in str(plan) for text in ("going back to", "20 items", "removes the rows", "minimum: 0 → 10"))
+
+
+def test_corrected_code_does_the_work_of_a_bad_edit_again(store, tmp_path):
+    sink, rows = ledger("sqlite", tmp_path)
+
+    async def main():
+        for tax in (taxed, overtaxed, taxed):
+            run = shop(sink, tax).start(store=store, resume=True, checkpoint_every=2)
+            await asyncio.sleep(10)
+        correction, bad = await run.places()
+        assert (correction.edit.event, bad.edit.event, bad.edit.version) == ("run.changed", "run.changed", None)
+        assert max(amount for _, amount in rows()) > 200
+        run = await run.go_back(bad)
+        assert [*await run.places()] == [correction, bad]  # going back is no edit
+        assert "given up" in (await run.plan_going_back(correction)).refused[0]
+        await run.done()
+
+    run_virtual(main())
+    assert rows() == expected()
+
+
+@pytest.mark.parametrize("edit", ["argument", "default"])
+def test_a_start_with_other_settings_is_an_edit(edit, store, tmp_path):
+    sink, rows = ledger("sqlite", tmp_path)
+
+    async def main():
+        shop(sink).start(store=store, resume=True)
+        await asyncio.sleep(10)
+        graph = shop(sink, minimum=90 if edit == "default" else 10)
+        run = graph.start(graph.config_class(minimum=90), store=store, resume=True)
+        await asyncio.sleep(20)
+        (place,) = await run.places()
+        await (await run.go_back(place)).done()
+
+    run_virtual(main())
+    assert rows() == expected()
+
+
+def test_a_run_goes_back_twice_in_a_row_and_after_its_end(store, tmp_path):
+    sink, rows = ledger("csv", tmp_path)
+
+    async def main():
+        run = await ruined(shop(sink), store)
+        (place,) = await run.places()
+        run = await run.go_back(place)
+        await asyncio.sleep(5)
+        run = await run.go_back(place)
+        await asyncio.sleep(5)
+        await run.configure(minimum=95)
+        await run.done()
+        run = await run.go_back((await run.places())[0])
+        await run.done()
+
+    run_virtual(main())
+    assert rows() == expected()
+
+
+def test_the_good_settings_outlast_a_crash_and_an_earlier_good_edit_stays(store, tmp_path):
+    sink, rows = ledger("jsonl", tmp_path)
+
+    async def main():
+        run = shop(sink).start(store=store, checkpoint_every=2)
+        await asyncio.sleep(4.5)
+        await run.configure(minimum=50)
+        await asyncio.sleep(10)
+        await run.configure(minimum=0)
+        await asyncio.sleep(10)
+        await run.stop()
+        run = shop(sink).start(store=store, resume=True)
+        await asyncio.sleep(5)
+        await (await run.go_back((await run.places())[0])).stop()
+        await shop(sink).start(store=store, resume=True).done()
+
+    run_virtual(main())
+    assert rows() == expected("amount >= CASE WHEN n <= 4 THEN 10 ELSE 50 END")
+
+
+def test_a_failed_run_goes_back(store, tmp_path):
+    sink, rows = ledger("sqlite", tmp_path)
+
+    def fussy(order):
+        if order["amount"] == 3:
+            raise ValueError("too small")
+        return taxed(order)
+
+    async def main():
+        run = await ruined(shop(sink, fussy), store)
+        with pytest.raises(RunFailedError):
+            await run.done()
+        await (await run.go_back((await run.places())[0])).done()
+
+    run_virtual(main())
+    assert rows() == expected()
+
+
+def test_a_savepoint_is_a_place_and_brings_its_settings_and_tuning(store, tmp_path):
+    sink, rows = ledger("sqlite", tmp_path)
+
+    async def main():
+        run = shop(sink).start(store=store, checkpoint_every=2)
+        await asyncio.sleep(5)
+        await run.savepoint("good")
+        await run.tune("orders", speed=2)
+        await run.configure(minimum=0)
+        await asyncio.sleep(10)
+        (place,) = [each for each in await run.places() if each.edit is None]
+        assert (place.name, place.kept_until) == ("good", None)
+        assert "tune.orders.speed: 2 → as in the code" in (await run.plan_going_back("good")).changes
+        run = await run.go_back("good")
+        assert run.status().tunable["orders"]["speed"] == 1
+        await run.done()
+
+    run_virtual(main())
+    assert rows() == expected()
+
+
+def test_the_plan_says_when_two_edits_share_a_checkpoint(store, tmp_path):
+    async def main():
+        run = shop(sw.Count("ledger")).start(store=store)
+        await asyncio.sleep(1)
+        await run.configure(minimum=50)
+        await run.configure(minimum=0)
+        plans = [await run.plan_going_back(place) for place in await run.places()]
+        await run.stop()
+        return plans
+
+    second, first = run_virtual(main())
+    assert (second.settings, first.settings, first.notes) == ({"minimum": "50"}, {"minimum": "10"}, ())
+    assert "no checkpoint came between" in second.notes[0]
+
+
+def test_a_source_that_cannot_replay_refuses_unless_the_user_insists(store, tmp_path):
+    sink, rows = ledger("sqlite", tmp_path)
+    queue = sw.Queue("orders")
+
+    async def main():
+        run = shop(sink, source=queue).start(store=store)
+        await until(run.status, lambda status: status.checkpoint.last_id, during=run)
+        await run.configure(minimum=0)
+        for order in ORDERS[:5]:
+            await queue.put(order)
+        await until(rows, lambda found: len(found) == 5)
+        (place,) = await run.places()
+        plan = await run.plan_going_back(place)
+        assert (plan.can_insist, "cannot go back to" in str(plan)) == (True, True)
+        with pytest.raises(StateError, match="orders cannot send again"):
+            await run.go_back(place)
+        assert (run.status().state, run.config.minimum, sw.runs()["shop"]) == ("running", 0, run)
+        run = await run.go_back(place, allow_changed=True)
+        assert run.config.minimum == 10
+        await run.stop()
+
+    asyncio.run(main())
+    assert len(rows()) == 5
+
+
+def test_a_file_that_no_longer_has_the_items_refuses(store, tmp_path):
+    sink, rows = ledger("sqlite", tmp_path)
+    orders = tmp_path / "orders.jsonl"
+    orders.write_text('{"n": 1, "amount": 50}\n')
+
+    async def main():
+        graph = shop(sink, source=JSONLines("orders", orders))
+        await graph.start(store=store, at_end="suspend").done()
+        with orders.open("a") as file:
+            file.write('{"n": 2, "amount": 1}\n')
+        run = graph.start(graph.config_class(minimum=0), store=store, resume=True)
+        await run.done()
+        orders.write_text("")
+        plan = await run.plan_going_back((await run.places())[0])
+        with pytest.raises(StateError, match="for good"):
+            await run.go_back(plan.place)
+        return plan
+
+    assert "cannot send all" in run_virtual(main()).sources[0].sentence
+    assert len(rows()) == 2
+
+
+def test_only_the_newest_run_of_a_name_goes_back_so_a_second_click_does_nothing(store):
+    async def main():
+        run = await ruined(shop(sw.Count("ledger")), store)
+        (place,) = await run.places()
+        new, refusal = await asyncio.gather(run.go_back(place), run.go_back(place), return_exceptions=True)
+        assert "a newer run" in str(refusal)
+        assert (sw.runs()["shop"], new.status().state) == (new, "running")
+        await new.stop()
+
+    run_virtual(main())
+
+
+def test_secrets_stay_and_a_file_with_the_ruinous_value_is_named(store, tmp_path):
+    class Settings(sw.Config):
+        minimum: int = sw.live(10)
+        key: SecretStr = sw.live(SecretStr(""))
+
+    file = tmp_path / "shop.toml"
+    file.write_text('minimum = 10\nkey = "first-secret"')
+
+    async def main():
+        run = shop(sw.Count("ledger")).start(Settings.load(file), store=store)
+        await asyncio.sleep(1)
+        file.write_text('minimum = 0\nkey = "second-secret"')
+        await run.reload()
+        plan = await run.plan_going_back((await run.places())[0])
+        run = await run.go_back(plan.place)
+        await run.stop()
+        return plan, run.config
+
+    plan, config = run_virtual(main())
+    assert (config.minimum, config.key.get_secret_value()) == (10, "second-secret")
+    assert "shop.toml still has minimum = 0" in plan.notes[0]
+    assert "-secret" not in repr(plan)
+    assert not any(b"-secret" in each.read_bytes() for each in tmp_path.glob("state.db*") if each.is_file())
+
+
+def test_wrong_places_and_runs_without_a_store_get_clear_errors(store):
+    async def main():
+        run = shop(sw.Count("ledger")).start()
+        assert len(await run.places()) == 0
+        with pytest.raises(ValueError, match="store="):
+            await run.go_back("x")
+        await run.stop()
+        run = await ruined(shop(sw.Count("ledger")), store)
+        with pytest.raises(ValueError, match=r"no place 'typo'.*_edit-"):
+            await run.go_back("typo")
+        with pytest.raises(TypeError, match=r"run\.places"):
+            await run.go_back(0)
+        with pytest.raises(StateError, match="cannot be the name"):
+            await run.savepoint((await run.places())[0].name)
+        await run.stop()
+
+    run_virtual(main())
+
+
+def test_a_run_in_a_thread_goes_back_in_real_time_also_when_asked_over_http_first(tmp_path):
+    sink, rows = ledger("sqlite", tmp_path)
+
+    async def main():
+        run = shop(sink, speed=1e-3).start(store=f"{tmp_path}/state/", host="thread")
+        await until(run.status, lambda status: status.checkpoint.last_id, during=run)
+        await run.configure(minimum=0)
+        await run.tune("orders", speed=1e6)
+        await until(rows, lambda found: len(found) > 5)
+        await run.done()
+        place = (await run.places())[-1]
+        run = await run.go_back(place)
+        assert run.execution.host == "thread"
+        with run.serve() as server:
+            attached = sw.attach(server.url, token=server.token)
+            assert await attached.places() == await run.places()
+            assert (await attached.plan_going_back(place)).settings == {"minimum": "10"}
+            with pytest.raises(StateError, match=rf"run this there: .*go_back\('{place.name}'\)"):
+                await attached.go_back(place)
+            with pytest.raises(ValueError, match="no place"):
+                await attached.plan_going_back("typo")
+            attached.detach()
+        await run.tune("orders", speed=1e6)
+        await run.done()
+
+    asyncio.run(main())
+    assert rows() == expected()
