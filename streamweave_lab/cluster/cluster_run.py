@@ -12,7 +12,7 @@ A new run replaces an earlier run of the same name in this process, but only aft
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
 from copy import copy
 from dataclasses import replace
@@ -27,6 +27,7 @@ from streamweave_lab.cluster.coordinator.live_status import with_present_lease
 from streamweave_lab.cluster.coordinator.questions import ClusterInsight
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.repairing import carry_out_on_shards
+from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
@@ -34,6 +35,8 @@ from streamweave_lab.engine.breakpoints.comparison import When
 from streamweave_lab.engine.events.event_log import Observing
 from streamweave_lab.engine.events.recording import Recording
 from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.previewing.answer import Preview
+from streamweave_lab.engine.previewing.arguments import USUAL_ITEMS, USUAL_SECONDS
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.repair.verbs import Order, R
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
@@ -42,6 +45,7 @@ from streamweave_lab.engine.verbs.decorators import on_own_loop
 from streamweave_lab.engine.verbs.table import Verb, row_of
 from streamweave_lab.errors import IllegalMoveError, NotHereError, RemoteError, RunFailedError, StateError
 from streamweave_lab.graph.drawing.shape import size_text
+from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.values.tabular import from_run
@@ -334,6 +338,21 @@ class ClusterRun(BaseRun):
         seconds = seconds_if_duration("tap", "seconds", seconds)
         await self._state_after_start()
         return await shard_verbs.tap(self._cluster, pattern, n, seconds, every)
+
+    @on_own_loop
+    async def preview(
+        self,
+        change: Mapping[str, Any] | Config | Graph,
+        *,
+        items: int = USUAL_ITEMS,
+        timeout: Duration = USUAL_SECONDS,
+        calls: bool = False,
+    ) -> Preview:
+        """Raises: StateError, because the state and the items are on the workers."""
+        raise StateError(
+            f"run {self.name!r} cannot preview: it runs on workers, and a preview needs all state in one process; "
+            f"try the change with graph.trace(), or on a run without workers="
+        )
 
     async def over(self) -> None:
         """Wait until the run has ended, in whatever way."""

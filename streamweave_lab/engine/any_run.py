@@ -26,11 +26,14 @@ from streamweave_lab.views.display import write_report
 
 if TYPE_CHECKING:
     from streamweave_lab.config.history import History
+    from streamweave_lab.config.model import Config
+    from streamweave_lab.engine.previewing.answer import Preview
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.engine.repair.choice import Where
     from streamweave_lab.engine.repair.reports import Discarded, Reprocessed
     from streamweave_lab.engine.repair.set_aside import SetAside
     from streamweave_lab.engine.reports import Reloaded
+    from streamweave_lab.graph.graph import Graph
     from streamweave_lab.state.savepoints import Savepoint
     from streamweave_lab.status.explain import Explained
     from streamweave_lab.status.incidents.incident import IncidentStatus
@@ -119,6 +122,17 @@ class SharedMembers(Advising, Protocol):
             self, /, node: str | Mapping[str, Mapping[str, Any]], *, verify: Duration = 0.0, **arguments: Any
         ) -> Reloaded:
             """Change arguments of nodes while they run."""
+            raise AttributeError
+
+        async def preview(
+            self,
+            change: Mapping[str, Any] | Config | Graph,
+            *,
+            items: int = 2000,
+            timeout: Duration = 10.0,
+            calls: bool = False,
+        ) -> Preview:
+            """Show what a change would do to the next items, and change nothing."""
             raise AttributeError
 
         async def mute(

@@ -76,6 +76,10 @@ class EndedRun(AnyRun):
             f"keep it in a variable, as in run = graph.start()"
         )
 
+    async def preview(self, *_: Any, **__: Any) -> NoReturn:
+        """Raises: IllegalMoveError, because no more items come."""
+        raise IllegalMoveError(self.name, "preview", self.last_status.state)
+
     def observe(self, observer: Callable[[EventStatus], None]) -> Callable[[], None]:
         """Do nothing, because no event will follow."""
         return lambda: None

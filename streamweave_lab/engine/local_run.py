@@ -13,13 +13,14 @@ a *runner* for each node, and its `requested_end` is the Drain or Suspend that w
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab.clock import VirtualClock
+from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
 from streamweave_lab.engine.behind_hangs import checkpoint_unless_hanging
@@ -32,6 +33,8 @@ from streamweave_lab.engine.drain import Drain, Suspend
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.former_names import former_attribute
 from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.previewing.answer import Preview
+from streamweave_lab.engine.previewing.arguments import USUAL_ITEMS, USUAL_SECONDS, checked_timeout
 from streamweave_lab.engine.questions.routing import LocalInsight
 from streamweave_lab.engine.questions.tap import Tapped, ports_to_tap, tap_ports
 from streamweave_lab.engine.readings.build_status import build_status
@@ -45,6 +48,7 @@ from streamweave_lab.engine.verbs.decorators import on_own_loop, run_without_loo
 from streamweave_lab.engine.verbs.table import Verb, row_of
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError
 from streamweave_lab.graph.drawing.shape import size_text
+from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.values.tabular import from_run
 from streamweave_lab.state.committing import Committing
 from streamweave_lab.status.diagnosis.trouble import trouble_of
@@ -376,6 +380,46 @@ class LocalRun(BaseRun):
         seconds = seconds_if_duration("tap", "seconds", seconds)
         ports = ports_to_tap(self.graph, pattern, n, seconds, every)
         return await tap_ports(self.execution, pattern, ports, n, seconds, every)
+
+    @on_own_loop
+    async def preview(
+        self,
+        change: Mapping[str, Any] | Config | Graph,
+        *,
+        items: int = USUAL_ITEMS,
+        timeout: Duration = USUAL_SECONDS,
+        calls: bool = False,
+    ) -> Preview:
+        """Show what a change would do to the next `items` items. Nothing is written, and the run goes on as it is.
+
+            p = await run.preview({"minimum": 40})
+            p["ledger"].before, p["ledger"].after
+
+        `change` is what `configure` takes, also tuning as in `{"rows.lag": 60}`, or an edited graph. The state is
+        copied at a barrier, and then the items that the sources read next. The present and the changed version run on
+        those, and their input then ends, so that open windows close. The sinks are never opened.
+
+        - Your functions run again for each version, in another thread. What they change outside their node, such as a
+          global set, changes for the run too.
+        - The preview stops before a Call and any other async node, and shows what that would get. With `calls=True`
+          both versions really make the calls, beside the run's own and its rate.
+        - An edited graph takes over the state and the settings as a resume with `allow_changed=True` would. It cannot
+          have a new source. Of an edited source, only `time=` and `lag=` count.
+        - The preview waits for items for half of `timeout`, and the versions get the rest, but at least a second. It
+          copies at most 256 MB of state and 64 MB of items, and keeps 64 MB of rows of each version.
+
+        A quiet, paused or hanging run, a limit and a failing version raise nothing: `ended_early` has the reason.
+
+        Raises: ConfigError for settings that `configure` would refuse; StateError if the edited graph cannot take the
+        state; GraphError for a new source; IllegalMoveError unless the run is running or paused.
+        """
+        from streamweave_lab.engine.previewing.preview import preview  # it builds on the resume, which needs this class
+
+        seconds = checked_timeout(items, timeout, calls)
+        await self._until_started()
+        if self.lifecycle.state not in (State.RUNNING, State.PAUSED):
+            raise IllegalMoveError(self.name, "preview", self.lifecycle.state.value)
+        return await preview(self.execution, change, items, seconds, calls=calls)
 
     def raise_failure(self) -> None:
         """Raise RunFailedError if a node failed, or if the last checkpoint of the run was not written."""

@@ -97,9 +97,9 @@ class Run(BasicRun, SharedMembers, Protocol):
     the same from any thread, and returns a future of the report.
 
     Every run of this package also has `advice`, `debug`, `describe`, `dropped`, `events`, `explain`, `failure`,
-    `history`, `hot_keys`, `incidents`, `lateness`, `mute`, `profile`, `raise_failure`, `report`, `savepoint`,
-    `state_of`, `try_advice`, `tune`, `unmute` and `run["node"]`, as `LocalRun` describes them. Type checkers see these
-    here, but a class of your own needs none of them.
+    `history`, `hot_keys`, `incidents`, `lateness`, `mute`, `preview`, `profile`, `raise_failure`, `report`,
+    `savepoint`, `state_of`, `try_advice`, `tune`, `unmute` and `run["node"]`, as `LocalRun` describes them. Type
+    checkers see these here, but a class of your own needs none of them.
     """
 
 

@@ -27,13 +27,13 @@ def is_sink(node: Node) -> bool:
 def copy_of_node(node: Node, inputs: Mapping[str, Any]) -> Node:
     """Return the node that runs in the place of a drawn one."""
     if isinstance(node, Source) and node.name in inputs:
-        return _replay_for(node, inputs[node.name])
+        return replay_for(node, inputs[node.name])
     if is_sink(node):
         return sink_stand_in(node)
     return throwaway_copy(node)
 
 
-def _replay_for(source: Source[Any], items: Any) -> Node:
+def replay_for(source: Source[Any], items: Any) -> Node:
     """Return a source of `items` with the ports, the event times and the pace of `source`."""
     pace = source._tunable_arguments()
     named = named_time_of(source.time)

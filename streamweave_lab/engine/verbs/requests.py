@@ -12,6 +12,7 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
 from streamweave_lab.config.messages import int_if_whole
 from streamweave_lab.config.strict import verify_seconds
 from streamweave_lab.engine.breakpoints.comparison import Comparison
+from streamweave_lab.engine.previewing.arguments import MOST_ITEMS, MOST_SECONDS, USUAL_ITEMS, USUAL_SECONDS
 from streamweave_lab.engine.verbs.muting import LONGEST_MUTE_SECONDS, LONGEST_REASON
 
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
@@ -113,6 +114,24 @@ class TuneBody(ReloadBody):
     def arguments(self, default_verify: float = 0.0) -> Arguments:
         """Return the nodes as the one positional argument, and `verify`."""
         return (dict(self.nodes),), {"verify": self._verify_seconds(default_verify)}
+
+
+class PreviewBody(Body):
+    """Settings to try on the next items."""
+
+    example = {"change": {"minimum": 40}, "items": 2000}
+
+    change: dict[str, Any] = Field(
+        max_length=1000, description='New values by dotted name: `{"minimum": 40, "rows.lag": "70s"}`.'
+    )
+    items: WholeNumber = Field(USUAL_ITEMS, ge=1, le=MOST_ITEMS, description="Items to try, of all sources together.")
+    timeout: float = Field(
+        USUAL_SECONDS,
+        gt=0,
+        le=MOST_SECONDS,
+        description="Seconds in all; half of them to wait for items.",
+    )
+    calls: bool = Field(False, description="Really make the calls of async nodes, instead of stopping before them.")
 
 
 class RollbackBody(ReloadBody):

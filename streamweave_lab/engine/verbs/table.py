@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 from streamweave_lab.config.diff import Plan
+from streamweave_lab.engine.previewing.answer import Preview
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.repair.reports import Discarded, Reprocessed
 from streamweave_lab.engine.repair.set_aside import SetAside
@@ -23,6 +24,7 @@ from streamweave_lab.engine.verbs.requests import (
     MuteBody,
     NodeBody,
     PauseBody,
+    PreviewBody,
     ReloadBody,
     ReprocessBody,
     RollbackBody,
@@ -57,6 +59,7 @@ Verb = Literal[
     "reprocess",
     "discard",
     "set_aside",
+    "preview",
 ]
 """The names in the table, for type checkers."""
 
@@ -112,6 +115,7 @@ _ROWS = (
     VerbRow(
         "tune", TuneBody, Reloaded, "Change arguments of nodes, such as a concurrency or a lag", has_free_keywords=True
     ),
+    VerbRow("preview", PreviewBody, Preview, "Show what other settings would do to the next items; change nothing"),
     VerbRow("rollback", RollbackBody, Reloaded, "Go back to an earlier configuration version"),
     VerbRow("checkpoint", EmptyBody, Checkpointed, "Save the state of the whole graph", has_button=True),
     VerbRow(

@@ -33,6 +33,8 @@ from streamweave_lab.config.tuning import arguments_by_node, checked_value
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import AnyRun, take_verify
 from streamweave_lab.engine.breakpoints.comparison import When, as_data
+from streamweave_lab.engine.previewing.answer import Preview
+from streamweave_lab.engine.previewing.arguments import USUAL_ITEMS, USUAL_SECONDS, checked_timeout
 from streamweave_lab.engine.questions.routing import on_loop
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.repair.choice import Where, error_named
@@ -44,6 +46,7 @@ from streamweave_lab.engine.verbs.muting import checked_mute, id_of
 from streamweave_lab.engine.verbs.table import Verb, row_of
 from streamweave_lab.errors import RemoteError, UnreachableError
 from streamweave_lab.graph.drawing.shape import size_text
+from streamweave_lab.graph.graph import Graph
 from streamweave_lab.http.client import client, decoding
 from streamweave_lab.http.client.attached import background_loop, register
 from streamweave_lab.http.client.client import LostError, RefusedRequest
@@ -252,7 +255,8 @@ class RemoteRun(AnyRun):
         Raises: ValueError for an unknown verb.
         """
         row = row_of(verb)
-        if row.has_free_keywords or row.takes("by") or args:  # the verb's method makes a request of these
+        # The verb's method makes a request of these.
+        if row.has_free_keywords or row.takes("by") or verb == "preview" or args:
             return asyncio.run_coroutine_threadsafe(getattr(self, verb)(*args, **kwargs), self.loop)
         return self._send_verb(verb, kwargs)
 
@@ -298,6 +302,27 @@ class RemoteRun(AnyRun):
         }
         answer = self._send_verb("tune", {"nodes": nodes, "verify": verify or None})
         return self._said_if_refused(await self._await_report(Reloaded, answer))
+
+    async def preview(
+        self,
+        change: Mapping[str, Any] | Config | Graph,
+        *,
+        items: int = USUAL_ITEMS,
+        timeout: Duration = USUAL_SECONDS,
+        calls: bool = False,
+    ) -> Preview:
+        """Show what other settings would do, as `LocalRun.preview` does. A sink has its first 50 rows, as texts.
+
+        Raises: TypeError for a graph or a whole configuration, because only values are sent, and never code.
+        """
+        seconds = checked_timeout(items, timeout, calls)
+        if not isinstance(change, Mapping):
+            raise TypeError(
+                f'an attached run previews only settings by name, as in {{"minimum": 40}}, and never code; '
+                f"it cannot take a {type(change).__name__}"
+            )
+        body = {"change": dict(change), "items": items, "timeout": seconds, "calls": calls}
+        return await self._await_report(Preview, self._send_verb("preview", body))
 
     async def reload(self, verify: Duration = 0.0) -> Reloaded:
         """Read the configuration's file and environment again, in the run's process. Apply all changes or none."""

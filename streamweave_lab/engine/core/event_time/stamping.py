@@ -309,6 +309,8 @@ class StampingRunner(NodeRunner):
         """Send the watermark that an item with this event time would cause."""
         if self.stopper.has_stopped:  # it still has items from before
             return
+        for watcher in self.watchers:
+            watcher.time_passed(newest)
         self.watermarker.newest = newest
         self.frontier = self.promised = max(self.promised, self.watermarker.watermark)
         self._mark_all(Watermark(self.promised))

@@ -345,6 +345,9 @@ class NodeRunner(RunnerBase):
         """Pass a barrier on, after the snapshot that it asks for."""
         if barrier.snapshot or (barrier.last and self.core.needs_final_snapshots):
             self._prepare_snapshot()
+        for watcher in self.watchers:
+            if not barrier.last and (work := watcher.at_barrier()) is not None:
+                self.do_in_turns(work)
         self._after_work(self._pass_last if barrier.last else self._pass, barrier)
 
     def _prepare_snapshot(self) -> None:

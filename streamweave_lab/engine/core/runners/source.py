@@ -28,7 +28,7 @@ from streamweave_lab.engine.core.event_time.stamping import SHORTEST_WAIT, Stamp
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE, Activity, NodeSnapshot, Turns
 from streamweave_lab.engine.core.runners.base import NodeFailed
 from streamweave_lab.engine.core.runners.node import NodeRunner
-from streamweave_lab.graph.batch import Barrier, Batch
+from streamweave_lab.graph.batch import Barrier, Batch, Failure
 from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.own_names import declares
 from streamweave_lab.graph.source import END, Source, Wait
@@ -246,6 +246,8 @@ class SourceRunner(StampingRunner):
         if not items:
             return
         core, out = self.core, self.outs["out"]
+        for watcher in self.watchers:
+            watcher.read(items)
         self.taken = len(items)
         self._spend(len(items))
         now = self.quiet_since
@@ -266,6 +268,18 @@ class SourceRunner(StampingRunner):
         self.read_at = ()
         for channel in out:
             core.changed |= channel.receiver_bit
+
+    @property
+    def time_cap(self) -> float:
+        """How far the items that are being sent may move event time."""
+        return inf
+
+    def reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
+        """Refuse an item that has no event time, or input that could not be read as an item."""
+        if not self.taken:  # else the watchers have seen it among the items
+            for watcher in self.watchers:
+                watcher.unreadable(Failure(self.node.name, item, error, time))
+        super().reject(item, error, time)
 
     # Barriers, failures and timers
 

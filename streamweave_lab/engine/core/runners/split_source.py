@@ -135,10 +135,16 @@ class SplitsRunner(SourceRunner):
             self.newest = max(self.newest, splits.high)
         super().inject(barrier)
 
+    @property
+    def time_cap(self) -> float:
+        """The event time of the slowest split."""
+        splits = self._timed_splits
+        return inf if splits is None else splits.low
+
     def _deliver_stamped(self, items: list[Any], times: list[float] | None = None) -> None:
         """Send items with watermarks between them, which must not pass the slowest split."""
         splits = self._timed_splits
-        self.watermarker.time_cap = inf if splits is None else splits.low
+        self.watermarker.time_cap = self.time_cap
         known_times = None
         # Merging the splits has calculated them already, unless the items are from an earlier run.
         if splits and not self._copies_lists and type(items) is list and splits.merge.sent:

@@ -6,11 +6,11 @@ A watcher may read its runner and call its methods, but writes only to itself. O
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
-from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.batch import Batch, Failure
 
 Process = Callable[[str, Batch], None]
 """Takes a batch, with the name of its input port."""
@@ -28,6 +28,19 @@ class Watcher:
 
     def partly_late(self, items: Sequence[Any], times: Sequence[float]) -> None:
         """Note items that the node has used, but too late for some results."""
+
+    def read(self, items: Sequence[Any]) -> None:
+        """Note items that a source has read, before they get their event times. They may be columns."""
+
+    def unreadable(self, failure: Failure[Any]) -> None:
+        """Note input that a source could not read as an item."""
+
+    def time_passed(self, newest: float) -> None:
+        """Note that the event time of a source or a SetTime has come to `newest` without an item."""
+
+    def at_barrier(self) -> Iterator[None] | None:
+        """Return work to do, in several turns, before a step or sink passes on a barrier that is not the last."""
+        return None
 
     def configuring(self) -> AbstractContextManager[None]:
         """Return a context in which the node takes a configuration."""

@@ -1,0 +1,216 @@
+"""The steps of a preview: copy from the run, try both versions in a thread, compare them, and say what happened.
+
+Only the copying is done on the run's loop. The rest runs users' functions, which may never return.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import Future
+from contextlib import suppress
+from copy import copy as shallow_copy
+from functools import partial
+from typing import Any
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.config.model import Config
+from streamweave_lab.engine.core.interfaces import NO_ITEM
+from streamweave_lab.engine.core.snapshots.code_marks import code_at_the_start
+from streamweave_lab.engine.events.item_texts import ItemTexts
+from streamweave_lab.engine.execution import Execution
+from streamweave_lab.engine.previewing.answer import SHOWN_ROWS, Preview, RowText, RowTexts, SinkPreview
+from streamweave_lab.engine.previewing.change import Change, Version, change_of, first_states
+from streamweave_lab.engine.previewing.copying import Copy
+from streamweave_lab.engine.previewing.differences import changes_each_item, compare, differing_nodes
+from streamweave_lab.engine.previewing.trial import Side, Trial, stops_of
+from streamweave_lab.engine.tracing.copies import is_sink
+from streamweave_lab.graph.facts import facts_of, has_own_code
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.items.redaction import show_item
+from streamweave_lab.showing import duration, how_many, printable_line, some_of
+from streamweave_lab.threads import in_thread
+
+_LEAST_SECONDS = 1.0
+"""The versions get at least so long, however short the timeout is."""
+_SHARE_FOR_ITEMS = 0.6
+"""They get items for this share of their time. The rest is for the last items, and for closing windows."""
+_LONGEST_ROW = 200
+_WHICH = ("without the change", "with the change")
+
+
+class _CalledOff(KeyboardInterrupt):
+    """Ends a function that the preview waits for no longer. Neither `except Exception` nor supervision catches it."""
+
+
+async def preview(
+    run: Execution, given: Mapping[str, Any] | Config | Graph, items: int, seconds: float, *, calls: bool
+) -> Preview:
+    """Do what `LocalRun.preview` says, on the run's loop."""
+    began = run.core.clock.now()
+    change = change_of(Version(run.graph, run.config), given, code_at_the_start(run.core))
+    versions = change.old, change.new
+    stops = [stops_of(version.graph, calls=calls) for version in versions]
+    needless = stops[0].keys() & stops[1].keys()
+    copy = Copy(
+        run, items, [each.name for each in run.graph if each.inputs and not is_sink(each) and each.name not in needless]
+    )
+    await copy.take(seconds / 2)
+    old, new = (Side(version, each, run.graph) for version, each in zip(versions, stops, strict=True))
+    report = _Report(run, change, copy, (old, new))
+    if not copy.has_state:
+        return report.without_trial()
+    left = max(_LEAST_SECONDS, seconds - (run.core.clock.now() - began))
+    trial = Trial((old, new), copy.tape, copy.began_at, SYSTEM_CLOCK.now() + _SHARE_FOR_ITEMS * left)
+    await _try(trial, lambda: trial.run(first_states(change, copy.snapshots, copy.notes)), left, report)
+    return await asyncio.wrap_future(in_thread(partial(report.of, trial), "streamweave preview"))
+
+
+async def _try(trial: Trial, work: Callable[[], None], seconds: float, report: _Report) -> None:
+    """Do the work of the trial in a thread. End it after `seconds`, or when the caller gives up."""
+    lock, working = threading.Lock(), list[int]()
+
+    def work_here() -> None:
+        try:
+            working.append(threading.get_ident())
+            work()
+        finally:
+            with lock:  # the id of a thread that has ended may be given to another
+                working.clear()
+
+    outcome: Future[None] = in_thread(work_here, "streamweave preview")
+    answer = asyncio.wrap_future(outcome)
+    try:
+        await asyncio.wait([answer], timeout=seconds)
+    finally:
+        answer.cancel()
+        if is_late := not outcome.done():
+            report.note_time_limit(seconds)
+            trial.is_called_off = True
+            with lock:
+                for thread in working:
+                    _interrupt(thread)
+    if not is_late:
+        outcome.result()
+
+
+def _interrupt(thread: int) -> None:
+    """Raise in another thread, as soon as it runs Python code. A call that blocks in C goes on until it returns."""
+    with suppress(ImportError, AttributeError):  # only CPython can
+        import ctypes
+
+        ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(_CalledOff))
+
+
+class _Report:
+    """Makes the answer. Every text passes the graphs' `redact`, and has the secrets of both versions masked."""
+
+    def __init__(self, run: Execution, change: Change, copy: Copy, sides: tuple[Side, Side]) -> None:
+        self._change, self._copy, self._sides = change, copy, sides
+        secrets = shallow_copy(run.secrets)
+        secrets.learn(change.new.config, change.new.graph)
+        redact = run.graph.redact if change.new.graph.redact is show_item else change.new.graph.redact
+        self._texts = ItemTexts(redact, secrets)
+        self._time_limit = ""
+
+    def note_time_limit(self, seconds: float) -> None:
+        """Note that the trial has not ended in time, and at which node it is."""
+        self._time_limit = f"the two versions have reached their time limit of {duration(round(seconds, 1))}"
+        for side, which in zip(self._sides, _WHICH, strict=True):
+            at_work = (each for each in side.runners.values() if each is each.core.current or each.unfinished)
+            if busy := next(at_work, None):
+                self._time_limit += f", while {busy.node.name} was at work {which}"
+                break
+        self._time_limit += "; give the preview fewer items= or a longer timeout="
+
+    def without_trial(self) -> Preview:
+        """Return the answer for a run whose state could not be copied."""
+        why = self._line(self._copy.ended_early)
+        sinks = {name: SinkPreview(name) for side in self._sides for name in side.rows}
+        return self._preview(f"Nothing was tried, because {why}.", sinks=sinks, ended_early=why, complete=False)
+
+    def of(self, trial: Trial) -> Preview:
+        """Compare the two versions."""
+        old, new = self._sides
+        sent = [(side.graph, side.digests.copy()) for side in self._sides]
+        sinks = {name: self._sink(name, sent) for name in {**old.rows, **new.rows}}
+        problems = [self._time_limit] if self._time_limit else [*self._problems()]
+        slow = f"time was short after {how_many(trial.items, 'item')}; a longer timeout= allows more"
+        why = self._line("; ".join(problems) or (slow if trial.is_short_of_time else self._copy.ended_early))
+        differing = [name for name, sink in sinks.items() if sink.differs]
+        verdict = f"other rows for {some_of(differing)}" if differing else "no sink gets other rows"
+        if not differing and any(sink.stopped_before for sink in sinks.values()):
+            verdict = "no difference as far as the preview goes"
+        summary = f"On the next {how_many(trial.items, 'item')}: {verdict}."
+        if why:
+            summary += f" {'The rows are incomplete' if problems else 'It ended early'}, because {why}."
+        first = [name for name in differing_nodes(sent[0], sent[1]) if name not in old.stops and name not in new.stops]
+        return self._preview(
+            summary,
+            items=trial.items,
+            sinks=sinks,
+            first_difference=next(iter([*first, *differing]), None),
+            ended_early=why or None,
+            complete=not problems,
+            notes=tuple(map(self._line, [*self._change.notes, *self._copy.notes, *self._notes()])),
+        )
+
+    def _preview(self, summary: str, **fields: Any) -> Preview:
+        return Preview(self._change.old.graph.name, tuple(map(self._line, self._change.described)), summary, **fields)
+
+    def _line(self, text: str) -> str:
+        return printable_line(self._texts.secrets.hide(text))
+
+    def _sink(self, name: str, sent: list[Any]) -> SinkPreview:
+        old, new = self._sides
+        if stop := next((side.stops[name] for side in self._sides if side.stops.get(name, name) != name), None):
+            return SinkPreview(name, stopped_before=stop)
+        first = next(iter(differing_nodes(sent[0], sent[1], name)), name)
+        node = (new if name in new.rows else old).graph[name]
+        by_position = changes_each_item((old.graph, new.graph), first)
+        before, after = (list(side.rows.get(name, ())) for side in self._sides)
+        items = compare(before, after, facts_of(node).replaces_by, by_position=by_position)
+        port = repr(next(iter(node.inputs.values())))
+        rows = {
+            kind: RowTexts(
+                len(each), tuple(RowText(*self._texts.row(port, row, _LONGEST_ROW)) for row in each[:SHOWN_ROWS])
+            )
+            for kind, each in items.items()
+        }
+        differs = items["added"] or items["removed"] or items["changed_to"]
+        return SinkPreview(name, rows, first if differs else None).with_items(items)
+
+    def _problems(self) -> Iterator[str]:
+        for side, which in zip(self._sides, _WHICH, strict=True):
+            if (failed := side.failure) is not None:
+                item = (
+                    "" if failed.item is NO_ITEM else f" on {self._texts.item(failed.node, failed.item, _LONGEST_ROW)}"
+                )
+                yield f"{which} the run would fail: {failed.node} raised {self._texts.error(failed.error)}{item}"
+            elif side.limit:
+                yield f"{which} {side.limit}"
+
+    def _notes(self) -> Iterator[str]:
+        old, new = self._sides
+        yield from self._of_refused_and_late()
+        for name in dict.fromkeys([*old.stops.values(), *new.stops.values()]):
+            awaits = (new if name in new.stops else old).graph[name].awaits
+            why = "makes calls; calls=True allows them" if awaits else "commits outside the run"
+            yield f"The preview stops before {name}, which {why}."
+        ran = [node for side in self._sides for node in side.graph if node.name not in {*side.stops, *side.rows}]
+        if calling := [*dict.fromkeys(node.name for node in ran if node.awaits and node.inputs)]:
+            yield f"The calls of {some_of(calling)} were really made, once more for each version."
+        with_code = (node for node in ran if node.inputs and (has_own_code(node) or facts_of(node).functions))
+        if names := [*dict.fromkeys(node.name for node in with_code if node.name not in calling)]:
+            yield f"The functions of {some_of(names)} ran again for each version, with any side effects that they have."
+        yield "Open windows were closed in both versions. Nothing was written."
+
+    def _of_refused_and_late(self) -> Iterator[str]:
+        """Yield a note for each node that refuses more or fewer items. They may reach no sink."""
+        old, new = (side.runners for side in self._sides)
+        for name, runner in new.items():
+            for counter, words in (("errors", "refuses {}"), ("late_items", "finds {} late")):
+                was, now = getattr(old.get(name), counter, 0), getattr(runner, counter)
+                if was != now:
+                    yield f"With the change, {name} {words.format(how_many(now, 'item'))} instead of {was:,}."
