@@ -23,7 +23,7 @@ Where = Expression | Callable[[Any], object]
 
 
 class Chosen(NamedTuple):
-    """The numbers of the chosen letters, the oldest first, and what has kept others from being judged."""
+    """The numbers of the chosen letters, the oldest first, and a clause if the choice may not be what was meant."""
 
     numbers: list[int]
     problem: str | None
@@ -48,8 +48,10 @@ class Choice:
         """Find the letters, and yield for pauses. One on which `where` raises is not chosen."""
         meets = condition_of(self.where) if isinstance(self.where, Expression) else self.where
         numbers: list[int] = []
+        groups: dict[tuple[str, str], None] = {}
         unjudged, first_error = 0, ""
         for number, failure in self.letters_in(run)._by_number.copy().items():
+            groups[failure.node, error_name(failure)] = None
             try:
                 is_in_group = self.node in (None, failure.node) and self.error in (None, error_name(failure))
                 if is_in_group and (meets is None or meets(failure.item)):
@@ -58,8 +60,12 @@ class Choice:
                 unjudged += 1
                 first_error = first_error or run.events.texts.error(error)
             yield
-        problem = f"where= failed on {how_many(unjudged, 'letter')}, first with {first_error}" if unjudged else None
-        return Chosen(numbers, problem)
+        if unjudged:
+            return Chosen(numbers, f"where= failed on {how_many(unjudged, 'letter')}, first with {first_error}")
+        if groups and not numbers:
+            kinds = some_of([f"{error} of {node}" for node, error in groups], 5)
+            return Chosen(numbers, f"none was chosen among its letters, which are {kinds}")
+        return Chosen(numbers, None)
 
 
 def why_no_dead_letters(graph: Graph, name: object) -> str | None:

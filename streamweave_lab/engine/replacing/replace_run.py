@@ -48,8 +48,10 @@ from streamweave_lab.errors import (
     StreamweaveError,
     user_failure,
 )
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.showing import show_text
+from streamweave_lab.graph.walks import sources_before
+from streamweave_lab.showing import how_many, show_text
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
 from streamweave_lab.status.losses import Loss, by_the_end, losses_text
@@ -170,6 +172,9 @@ class Replacing:
         if resume is None:
             if self.checkpointing.resume is True and self.earlier:
                 run.execution.events.add("run.began_anew", _BEGINS_ANEW, level="warning")
+            elif letters := sum(map(_letters_that_cannot_come_again, self.earlier)):
+                message = f"begins anew, without the earlier run's {how_many(letters, 'dead letter')}"
+                run.execution.events.add("run.began_anew", f"{message}; resume=True keeps them", level="warning")
             return
         self._warn_of_other_items(run, resume)
         if isinstance(previous, LocalRun) and self._shares_store(previous):
@@ -423,3 +428,13 @@ def may_be_in_use(error: BaseException) -> bool:
     # Only the errors of other code go by their text. Ours may quote the name of a node.
     says_so = not isinstance(error, StreamweaveError) and re.search(r"\blocked\b", show_text(error)) is not None
     return is_busy or getattr(error, "errno", None) in in_use_codes or says_so
+
+
+def _letters_that_cannot_come_again(run: BaseRun) -> int:
+    """Return how many dead letters a run has of sources that a new run does not read from their beginning."""
+    return sum(
+        run.status().node(sink.name).state_keys or 0
+        for sink in run.graph
+        if facts_of(sink).keeps == "failures"
+        if any(facts_of(each).is_live or not each._goes_back() for each in sources_before(run.graph, sink.name))
+    )

@@ -57,6 +57,8 @@ def loss_marks(runner: NodeRunner, state: Any) -> dict[str, Any]:
     has_only_held_items = facts.postpones or facts.sends == "items" or facts.lineage in _WITHOUT_LASTING_RESULTS
     if state is not None and role_of(node) == "step" and runner.has_had_items and not has_only_held_items:
         marks[KEEPS] = "results"
+    if facts.keeps == "failures":  # unlike the results in other sinks, dead letters are items that still wait
+        held = len(facts.contents() or ())
     if held and state is not None:
         marks[HELD] = held
     return with_losses(marks, losses)
