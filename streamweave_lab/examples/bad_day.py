@@ -83,10 +83,15 @@ async def ask_courier(parcel: Row) -> Row:
     return {**parcel, "label": _label(parcel["parcel"], parcel["town"])}
 
 
+def ask_customer(order: str) -> str:
+    """Return the right postcode for an order, such as "A00005", whose customer has mistyped it."""
+    return [*_TOWNS][int(order[1:]) % len(_TOWNS)]
+
+
 def check_warehouse(part: sw.Part) -> None:
     """Check that each parcel with a known postcode gets its label in time. Raises: AssertionError."""
     parcels = [*islice(_parcels(_CHECKED_DAY), _CHECKED_ITEMS)]
-    run = _run(part, _source("parcels", parcels) >> part, part.error >> sw.Count("set_aside"))
+    run = _run(part, _source("parcels", parcels) >> part, part.error >> sw.DeadLetters("dead"))
     wanted = [_label(each["parcel"], _TOWNS[each["postcode"]]) for each in parcels if each["postcode"] in _TOWNS]
     _compare("labels", [each.get("label") for each in _sent(run, "labels")], wanted)
     waited = run.status().uptime - len(parcels) * _GAP.total_seconds()
@@ -136,11 +141,20 @@ def check_sales(part: sw.Part) -> None:
         raise AssertionError("The results are right, but the rule usual_total still breaks. Put your cure before it.")
 
 
+def check_correction(fix: Callable[[Row], Row]) -> None:
+    """Check that `fix` sends each refused parcel to its own customer, and changes no more. Raises: AssertionError."""
+    refused = [each for each in islice(_parcels(_CHECKED_DAY), _CHECKED_ITEMS) if each["postcode"] not in _TOWNS]
+    wrong = [each for each in refused if fix(dict(each)) != each | {"postcode": ask_customer(each["order"])}]
+    if wrong:
+        raise AssertionError(f"Of {len(refused)} refused orders, {len(wrong)} would not reach their customers whole.")
+
+
 def _parcels(opened: datetime) -> Iterator[Row]:
     random = Random(1)  # noqa: S311 - sample data
     for number in count():
         postcode = "00000" if number % 50 == 5 else random.choice([*_TOWNS])
-        yield {"parcel": number, "at": opened + number * _GAP, "postcode": postcode}
+        at = opened + number * _GAP
+        yield {"parcel": number, "order": f"A{number:05}", "at": at, "typed": postcode, "postcode": postcode}
 
 
 def _label(parcel: int, town: str) -> str:

@@ -188,7 +188,7 @@ class Graph(OwnNames):
     def extended(self, *paths: ClosedPath | Part, supervise: Mapping[str, Supervision | Policy] | None = None) -> Graph:
         """Return a graph that has these paths and policies too, and the name and other options of this one.
 
-        `graph.extended(graph["parse"].error >> sw.Collect("bad"))` keeps the items that "parse" refuses.
+        `graph.extended(graph["parse"].error >> sw.DeadLetters("dead"))` keeps the items that "parse" refuses.
 
         Raises: GraphError, as for any graph.
         """

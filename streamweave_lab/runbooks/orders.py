@@ -96,26 +96,21 @@ def missing_orders(folder: Path) -> list[int]:
     return sorted({order - CUSTOMERS for order in found if order >= CUSTOMERS} - found)
 
 
-def _read_rows(folder: Path, name: str) -> list[dict[str, Any]]:
-    """Return the rows of a sink. On a cluster, each shard writes a file of its own."""
-    return [json.loads(line) for path in folder.glob(f"{name}*.jsonl") for line in path.read_text().splitlines()]
+def check_rows(folder: Path, total: int, *, in_order: bool = True) -> None:
+    """Check that each order is in `rows*.jsonl` once, and that no customer's count has a gap. Raises: AssertionError.
 
-
-def check_rows(folder: Path, total: int) -> None:
-    """Check that each order is in `rows*.jsonl` or `refused*.jsonl` once, and that no customer's count has a gap.
-
-    Raises: AssertionError.
+    Without `in_order`, an order may have been counted after later ones, as one is that was reprocessed.
     """
-    rows = _read_rows(folder, "rows")
-    refused = _read_rows(folder, "refused")
-    found = Counter([row["order"] for row in rows] + [row["item"] for row in refused])
+    # On a cluster, each shard writes a file of its own.
+    rows = [json.loads(line) for path in folder.glob("rows*.jsonl") for line in path.read_text().splitlines()]
+    found = Counter(row["order"] for row in rows)
     wanted = Counter(range(total))
     if found != wanted:
         raise AssertionError(
             f"of {total} orders, {(wanted - found).total()} are lost and {(found - wanted).total()} doubled"
         )
     counts: Counter[int] = Counter()
-    for row in sorted(rows, key=lambda row: row["order"]):
+    for row in sorted(rows, key=lambda row: row["order" if in_order else "number"]):
         customer = _customer(row["order"])
         counts[customer] += 1
         if row["number"] != counts[customer]:

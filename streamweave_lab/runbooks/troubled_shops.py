@@ -15,11 +15,10 @@ from pathlib import Path
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import live
-from streamweave_lab.connectors.files.write.lines.sink import JSONLinesFile
 from streamweave_lab.graph.fields.expressions import col
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import END, Poll, Source, Wait
-from streamweave_lab.operators import Count, Deduplicate, Expect, Lookup, Map, MapAsync, Route, count
+from streamweave_lab.operators import Count, DeadLetters, Deduplicate, Expect, Lookup, Map, MapAsync, Route, count
 from streamweave_lab.operators.windows.sizes import Tumbling
 from streamweave_lab.operators.windows.window import Window
 from streamweave_lab.runbooks.orders import TOTAL, Orders, OrdersConfig, numbered_rows
@@ -65,10 +64,27 @@ def _check_price(order: int, config: ShopConfig) -> int:
 
 
 def priced() -> Graph:
-    """Return a shop that refuses orders above `highest_price`, and keeps them in a file. Prices go up to 90."""
+    """Return a shop that refuses orders above `highest_price`, and keeps them. Prices go up to 90."""
     check = Map("check", _check_price, config=ShopConfig)
-    refused = JSONLinesFile("refused", "refused.jsonl")
-    return Graph("shop", numbered_rows(Orders("orders") >> check), check.error >> refused)
+    return Graph("shop", numbered_rows(Orders("orders") >> check), check.error >> DeadLetters("refused"))
+
+
+async def _pay(order: int) -> int:
+    if _has_lost_an_answer():
+        await asyncio.Event().wait()
+    return order
+
+
+def _has_lost_an_answer() -> bool:
+    if is_lost := Path("lost-answer").exists():
+        Path("lost-answer").unlink()
+    return is_lost
+
+
+def paying() -> Graph:
+    """Return a shop that asks for each payment. One call never returns when the file `lost-answer` appears."""
+    pay = MapAsync("pay", _pay, concurrency=1)
+    return Graph("shop", numbered_rows(Orders("orders") >> pay), pay.error >> DeadLetters("unpaid"))
 
 
 def _excess(order: int, config: ShopConfig) -> int:

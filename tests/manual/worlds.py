@@ -286,7 +286,7 @@ WORLDS = {
     "explore/time.md:8": Silence,
     "explore/widgets.md:1": partial(Shorter, "range(3000)", "range(100)"),
     "explore/windows.md:9": Early,
-    "failures.md:1": RefusedFile,
+    "reference/dead-letters.md:1": RefusedFile,
     "learn/tutorial.md:2": partial(Shorter, "frame,", "frame.head(800),"),  # the suspend is within the first alarm
     "operate/configuration.md:5": Plant,
     "operate/metrics.md:1": Queues,

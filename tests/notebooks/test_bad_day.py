@@ -12,6 +12,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.examples import bad_day
 from streamweave_lab.testing.loop import run_virtual
+from tests.notebooks.cells import run_cell
 
 CELLS = nbformat.read(Path(__file__).parents[2] / "notebooks" / "teach" / "12_a_bad_day.ipynb", 4).cells
 IMPORTS = next(cell.source for cell in CELLS if cell.cell_type == "code")
@@ -59,6 +60,8 @@ CHEATS = {
     "fewer bills": (3, "bills >>", 'bills >> sw.Filter("few", sw.col("order") < "A00250") >>'),
     "a looser rule": (4, "300", "1e9"),
     "dropped orders": (4, ">> plausible", '>> sw.Filter("few", sw.col("client") != "app 2") >> plausible'),
+    "any town": (5, "return parcel", 'return parcel | {"postcode": "10115"}'),
+    "only a postcode": (5, "return parcel", 'return {"postcode": bad_day.ask_customer(parcel["order"])}'),
     "by size": (4, PRICE, f"{PRICE} / sw.when({PRICE} > 100).then(100).otherwise(1)"),
 }
 
@@ -79,7 +82,7 @@ def edited(number, old, new):
     return number, STARTERS[number - 1].replace(old, new)
 
 
-@pytest.mark.parametrize("number", [1, 2, 3, 4])
+@pytest.mark.parametrize("number", [1, 2, 3, 4, 5])
 def test_a_starter_fails_without_naming_the_cause_and_its_answer_passes(verdict, number):
     said = verdict(number, STARTERS[number - 1])
     assert said.startswith("not yet")
@@ -126,12 +129,12 @@ def test_a_slow_start_does_not_make_the_data_old(monkeypatch):
 
 async def troubles_after(seconds, parts):
     names = {}
-    exec("\n".join([IMPORTS, *parts, *tagged("live")]), names)
+    exec("\n".join([IMPORTS, *parts, tagged("live")[0]]), names)
     for _ in range(seconds // 2):  # in virtual time, a run judges its trends only when it is asked
         await asyncio.sleep(2)
         status = names["run"].status()
     await names["run"].stop()
-    growing = [node.name for node in status.nodes if node.state_growth]
+    growing = [node.name for node in status.nodes if node.state_growth and node.name != "dead"]  # exercise 5
     return status.bottleneck_node, growing, {each.node: each.cause for each in status.incidents}
 
 
@@ -148,3 +151,17 @@ def test_each_trouble_shows_in_the_status(seconds):
 @early_and_late
 def test_the_cured_shop_shows_no_trouble(seconds):
     assert run_virtual(troubles_after(seconds, ANSWERS)) == (None, [], {})
+
+
+def test_the_day_ends_with_the_orders_that_the_student_has_reprocessed(capsys):
+    async def main():
+        names = {}
+        exec("\n".join([IMPORTS, *ANSWERS, tagged("live")[0]]), names)
+        await asyncio.sleep(30)
+        await run_cell(next(cell.source for cell in CELLS if cell.source.startswith("await run.reprocess")), names)
+        await run_cell(tagged("live")[-1], names)
+        await names["run"].drain()
+
+    run_virtual(main())
+    printed = re.findall(r"(?m)^(A\d+) [A-Z]\w+-\w{8}$", capsys.readouterr().out)
+    assert printed == [f"A{number:05}" for number in range(5, 300, 50)]

@@ -19,7 +19,7 @@ each_lesson = pytest.mark.parametrize("path", LESSONS, ids=lambda path: path.ste
 
 
 def exercises_of(path):
-    return (1, 2, 3, 4) if path.stem == "12_a_bad_day" else (1, 2, 3)
+    return (1, 2, 3, 4, 5) if path.stem == "12_a_bad_day" else (1, 2, 3)
 
 
 def tagged(lesson, tag):

@@ -131,7 +131,7 @@ class StartLines:
         sink, addition = None, f'supervise={{{node}: "skip"}}'
         if "error" in self._run.graph[self._node].outputs:
             sink = _unused("set_aside", self._run.graph.nodes)
-            addition = f'{graph}[{node}].error >> {self._sw}.Collect("{sink}")'
+            addition = f'{graph}[{node}].error >> {self._sw}.DeadLetters("{sink}")'
         lines += f"{graph} = {graph}.extended({addition})\n{self.start(graph)}"
         return lines, sink and f'{self._new_run}["{sink}"]'
 

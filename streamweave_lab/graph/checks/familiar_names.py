@@ -21,7 +21,7 @@ _OURS = (
     ("ordered", 'sw.MapAsync("name", f, concurrency=16, ordered=False)'),
     (
         "onerror errors ignoreerrors deadletter",
-        'node.error >> sw.Collect("bad"), or Graph(…, supervise={"name": "skip"})',
+        'node.error >> sw.DeadLetters("dead"), or Graph(…, supervise={"name": "skip"})',
     ),
     ("join on how lefton righton", "sw.Lookup for a table, or sw.IntervalJoin, sw.WindowJoin or sw.Enrich for streams"),
     ("joinasof mergeasof asofjoin", "sw.Enrich"),

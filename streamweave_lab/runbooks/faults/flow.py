@@ -34,11 +34,11 @@ async def not_ready() -> FireDrill:
 
 
 async def a_call_hangs() -> FireDrill:
-    """The node `pay` has no timeout, and the system that it calls stops answering. This counts after 30 seconds."""
-    drill = await FireDrill().start("streamweave_lab.runbooks.process_faults:slow_payments")
-    drill.write("outage", "")
+    """The node `pay` has no timeout, and the answer to one of its calls never comes. This counts after 30 seconds."""
+    drill = await FireDrill().start(f"{_GRAPHS}:paying")
+    drill.write("lost-answer", "")
     await drill.alert("StreamweaveCallHangs")
-    return drill.with_parameters(repair_command=drill.in_folder("rm outage"))
+    return drill.with_parameters()
 
 
 async def the_broker_is_away() -> FireDrill:
@@ -113,7 +113,7 @@ async def _until_diagnosed(drill: FireDrill, cause: Cause, watch_seconds: float)
 
 
 async def items_are_refused() -> FireDrill:
-    """The service refuses orders above a price, and keeps them in a file. Somebody types 15 instead of 150."""
+    """The service refuses orders above a price, and keeps them as dead letters. Somebody types 15 instead of 150."""
     drill = await FireDrill().start(f"{_GRAPHS}:priced")
     await drill.do(f"{drill.edit_command('highest_price = 15')} && streamweave-lab reload --why 'allow higher prices'")
     await drill.alert("StreamweaveErrors")
