@@ -22,6 +22,8 @@ from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.questions.going_back import Fate, GoingBack, Place, Places, check_plan, clock_text
 from streamweave_lab.engine.reconfigure.lasting import carry
 from streamweave_lab.engine.replacing.earlier_settings import changes_between, public_values, with_earlier_settings
+from streamweave_lab.engine.replacing.output_trial import output_refusals
+from streamweave_lab.engine.resuming.rehearsal import Rehearsal
 from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.engine.timers import clock_of
 from streamweave_lab.errors import ConfigError, StateError
@@ -129,14 +131,13 @@ class StoredWaysBack:
     def _rehearsed(self, place: Place, places: Places, allow_changed: bool) -> tuple[GoingBack, Config | None]:
         """Return the plan, and the configuration to start with. This blocks."""
         graph, store, present = self._graph, self._store, self._parts.config
-        shards = self._parts.plan.shards if hasattr(self._parts, "plan") else 0
         try:
             state = find_existing(store, graph.name, place.name)
             is_stated_anew = self._command is not None and place.edit is None  # as by any `run --resume SAVEPOINT`
             config = _read_again(self._stated) if is_stated_anew else config_at(store, graph, place.name, present)
-            trial = partial(rehearse, graph, place.name, config=config, store=store, shards=shards)
-            asked = trial(allow_changed=allow_changed)
-            insisted = asked if asked.ready or allow_changed else trial(allow_changed=True)
+            trial = partial(self._trial, state, place.name, config)
+            asked = trial(allow_changed)
+            insisted = asked if asked.ready or allow_changed else trial(True)
         except (StateError, ConfigError) as error:
             return GoingBack(place, refused=(str(error),)), None
         sources = [node for node in graph if isinstance(node, Source)]
@@ -160,6 +161,17 @@ class StoredWaysBack:
             command="" if self._command is None else self._command(place.name, allow_changed),
         )
         return plan, config
+
+    def _trial(self, state: WholeState, name: str, config: Config | None, allow_changed: bool) -> Rehearsal:
+        """Rehearse the start. On one loop, also look at the output."""
+        shards = self._parts.plan.shards if hasattr(self._parts, "plan") else 0
+        report = rehearse(
+            self._graph, name, config=config, store=self._store, shards=shards, allow_changed=allow_changed
+        )
+        if shards or state.needs_move or not report.ready:
+            return report
+        refusals = tuple(output_refusals(self._graph, state.first, accepts_loss=allow_changed))
+        return replace(report, ready=False, problems=refusals) if refusals else report
 
     def _read_since(self, state: WholeState) -> dict[str, int]:
         """Return how many items each source has read since a state; nothing on workers."""

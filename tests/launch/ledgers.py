@@ -33,7 +33,7 @@ def expected(condition="amount >= 10"):
     return sorted(orders.filter(condition).project("n, amount * 2").fetchall())
 
 
-def ledger(kind, folder):
+def ledger(kind, folder, **options):
     """Return a sink, and a function that reads its rows."""
 
     def in_files(read):
@@ -46,8 +46,8 @@ def ledger(kind, folder):
             return sorted(db.execute("SELECT n, amount FROM ledger")) if has_table else []
 
     if kind == "csv":
-        return CSVFile("ledger", folder / "ledger.csv", max_rows=4), lambda: in_files(csv.DictReader)
+        return CSVFile("ledger", folder / "ledger.csv", max_rows=4, **options), lambda: in_files(csv.DictReader)
     if kind == "jsonl":
-        sink = JSONLinesFile("ledger", folder / "ledger.jsonl", max_bytes=80)
+        sink = JSONLinesFile("ledger", folder / "ledger.jsonl", max_bytes=80, **options)
         return sink, lambda: in_files(lambda lines: map(json.loads, lines))
-    return SQLiteTable("ledger", folder / "ledger.db", "ledger"), in_table
+    return SQLiteTable("ledger", folder / "ledger.db", "ledger", **options), in_table

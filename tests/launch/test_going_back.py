@@ -1,6 +1,7 @@
 """A run goes back to before an edit, or to a savepoint, and says beforehand what that does."""
 
 import asyncio
+import sqlite3
 from contextlib import closing
 
 import pytest
@@ -203,7 +204,7 @@ def test_a_source_that_cannot_replay_refuses_unless_the_user_insists(store, tmp_
     queue = sw.Queue("orders")
 
     async def main():
-        run = shop(sink, source=queue).start(store=store)
+        run = shop(sink, source=queue).start(store=store, checkpoint_every=0.05)
         await until(run.status, lambda status: status.checkpoint.last_id, during=run)
         await run.configure(minimum=0)
         for order in ORDERS[:5]:
@@ -243,6 +244,71 @@ def test_a_file_that_no_longer_has_the_items_refuses(store, tmp_path):
 
     assert "cannot send all" in run_virtual(main()).sources[0].sentence
     assert len(rows()) == 2
+
+
+@pytest.mark.parametrize("kind", ["sqlite", "jsonl"])
+def test_a_ledger_that_was_written_anew_refuses_while_the_run_goes_on(kind, store, tmp_path):
+    sink, rows = ledger(kind, tmp_path, mode="replace")
+
+    async def main():
+        await (await ruined(shop(sink), store)).suspend()
+        run = shop(sink).start(store=store, checkpoint_every=2)
+        await asyncio.sleep(20)
+        with pytest.raises(StateError, match="the output lacks"):
+            await run.go_back((await run.places())[0])
+        assert run.status().state == "running"
+        await run.done()
+
+    run_virtual(main())
+    assert rows() == expected()
+
+
+def test_an_emptied_ledger_refuses_unless_the_user_insists(store, tmp_path):
+    sink, rows = ledger("sqlite", tmp_path)
+
+    async def main():
+        run = await ruined(shop(sink), store)
+        await run.suspend()
+        with closing(sqlite3.connect(tmp_path / "ledger.db")) as db, db:
+            db.execute("DELETE FROM ledger")
+        plan = await run.plan_going_back((await run.places())[0])
+        assert (plan.can_insist, "the output lacks" in plan.refused[0]) == (True, True)
+        await (await run.go_back(plan.place, allow_changed=True)).done()
+
+    run_virtual(main())
+    assert rows() == expected("amount >= 10 AND n > 10")
+
+
+def test_a_start_that_refuses_after_all_leaves_the_work_to_be_resumed(store, tmp_path):
+    sink, rows = ledger("csv", tmp_path, mode="replace")
+
+    async def main():
+        await (await ruined(shop(sink), store)).suspend()
+        run = shop(sink).start(store=store, checkpoint_every=2)  # it writes the same first files again
+        await asyncio.sleep(20)
+        with pytest.raises(RunFailedError, match="another run has begun"):
+            await run.go_back((await run.places())[0])
+        await shop(sink).start(store=store, resume=True).done()
+
+    run_virtual(main())
+    assert rows() == expected()
+
+
+@pytest.mark.parametrize("kind", ["sqlite", "csv", "jsonl"])
+def test_plans_leave_a_working_ledger_alone(kind, store, tmp_path):
+    sink, rows = ledger(kind, tmp_path)
+
+    async def main():
+        run = shop(sink).start(store=store, checkpoint_every=2)
+        await asyncio.sleep(10.5)
+        await run.configure(minimum=0)
+        for _ in range(5):
+            await asyncio.sleep(3)  # not a wait: the ledger grows between the plans
+            assert not (await run.plan_going_back((await run.places())[0])).refused
+        await run.done()
+
+    run_virtual(main())
+    assert rows() == expected("amount >= 10 OR n > 10")
 
 
 def test_only_the_newest_run_of_a_name_goes_back_so_a_second_click_does_nothing(store):

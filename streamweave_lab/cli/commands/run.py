@@ -199,7 +199,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
 
 def _own_words() -> list[str]:
     """Return the command line of this process, as one would type it."""
-    is_module = Path(sys.argv[0]).name == "__main__.py"
+    is_module = sys.argv[0].endswith(".py")  # as after `python -m`
     return list(sys.orig_argv if is_module else sys.argv)
 
 

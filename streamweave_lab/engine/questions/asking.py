@@ -211,6 +211,7 @@ class Asking(Protocol):
 
         It is refused if a source cannot send its items again, if nodes with state were added or removed, or if an
         earlier return has given up that place. `allow_changed=True` accepts these. A refusal changes nothing.
+        Some faults of a sink show only when this run has ended; `start(resume=True)` then continues its work.
 
         Raises: StateError if it is refused, and with the command for a service or an attached run; ValueError for an
         unknown place; what `start` raises.
