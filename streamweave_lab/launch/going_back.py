@@ -155,7 +155,7 @@ class StoredWaysBack:
             sinks=tuple(fates.values()),
             settings={name: short(value) for name, value in then.items()},
             changes=tuple(changes_between(present, in_force)),
-            notes=(*(asked.problems if asked.ready else ()), *_earlier_edits(place, places), *_files(present, then)),
+            notes=(*(asked.problems if asked.ready else ()), *_staying_edits(place, places), *_files(present, then)),
             refused=tuple(refused),
             can_insist=bool(refused) and insisted.ready,
             command="" if self._command is None else self._command(place.name, allow_changed),
@@ -200,8 +200,11 @@ def _counted(fate: Fate, items: int | None) -> Fate:
     return fate if items is None else Fate(fate.node, f"{fate.sentence} ({how_many(items, 'item')} so far)", items)
 
 
-def _earlier_edits(place: Place, places: Places) -> Iterator[str]:
-    """Yield a sentence for each edit that came between the checkpoint of a place and its own edit."""
+def _staying_edits(place: Place, places: Places) -> Iterator[str]:
+    """Yield a sentence for each edit that stays: one of code, or one between the checkpoint and its own edit."""
+    code_edits = [each for each in places if each.edit and each.edit.event == "run.changed"]
+    if code_edits[:1] == [place]:
+        yield "the code does not go back; if this edit was wrong, first start the corrected code"
     for other in places:
         if place.edit and other.edit and other.taken_at == place.taken_at and other.name < place.name:
             yield (

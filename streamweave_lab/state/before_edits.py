@@ -10,7 +10,7 @@ Earlier releases do not know these names. They neither list nor delete the copie
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from threading import RLock
 from typing import Any
@@ -126,7 +126,7 @@ def tidy(
     stored = kept_names(store, graph)
     if not stored:
         return [], []
-    wanted = [*filter(None, [new]), *kept_checkpoints(store, graph)]
+    wanted = _with_new(kept_checkpoints(store, graph), new)
     wanted = sorted(wanted, key=lambda each: each.name, reverse=True)[: KEPT_EDITS if limit else 0]
     staying = list(wanted)
     while sum(each.bytes for each in staying) > limit:
@@ -136,6 +136,16 @@ def tidy(
     for name in set(stored) - {each.name for each in staying} - set(spared):
         erase(store, graph, name)
     return staying, wanted[len(staying) :]
+
+
+def _with_new(kept: list[KeptCheckpoint], new: KeptCheckpoint | None) -> list[KeptCheckpoint]:
+    """Add `new`, unless it repeats the last start. Else an edit that crashes again and again would oust all others."""
+    if new is None:
+        return kept
+    are_starts = bool(kept) and new.edit.version is None and kept[0].edit.version is None
+    if are_starts and new.taken_at == kept[0].taken_at:
+        return [replace(kept[0], edit=new.edit), *kept[1:]]
+    return [new, *kept]
 
 
 def _listed(store: Store, graph: str) -> list[KeptCheckpoint]:

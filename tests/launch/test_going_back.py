@@ -3,6 +3,7 @@
 import asyncio
 import sqlite3
 from contextlib import closing
+from dataclasses import asdict
 
 import pytest
 from pydantic import SecretStr
@@ -11,6 +12,7 @@ import streamweave_lab as sw
 from streamweave_lab.connectors import JSONLines
 from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.testing.loop import run_virtual
+from tests.engine.resuming.test_asking_sources import Feed, Forgetting, Server
 from tests.launch.ledgers import ORDERS, expected, ledger, overtaxed, shop, taxed
 from tests.waiting import until
 
@@ -67,7 +69,7 @@ def test_the_plan_says_what_happens_and_changes_nothing(store, tmp_path):
     assert (plan.settings, plan.changes) == ({"minimum": "10"}, ("minimum: 0 → 10",))
     assert [(each.node, each.items) for each in (*plan.sources, *plan.sinks)] == [("orders", 20), ("ledger", None)]
     assert "removes the rows" in plan.sinks[0].sentence
-    assert all(text in str(plan) for text in ("going back to", "20 items", "removes the rows", "minimum: 0 → 10"))
+    assert all(text in repr(plan) for text in ("can go back to", "20 items", "removes the rows", "minimum: 0 → 10"))
 
 
 def test_corrected_code_does_the_work_of_a_bad_edit_again(store, tmp_path):
@@ -80,6 +82,9 @@ def test_corrected_code_does_the_work_of_a_bad_edit_again(store, tmp_path):
         correction, bad = await run.places()
         assert (correction.edit.event, bad.edit.event, bad.edit.version) == ("run.changed", "run.changed", None)
         assert max(amount for _, amount in rows()) > 200
+        assert str(bad).endswith("before the edit (new code: tax)")
+        assert "the code does not go back" in (await run.plan_going_back(correction)).notes[0]
+        assert (await run.plan_going_back(bad)).notes == ()
         run = await run.go_back(bad)
         assert [*await run.places()] == [correction, bad]  # going back is no edit
         assert "given up" in (await run.plan_going_back(correction)).refused[0]
@@ -224,6 +229,26 @@ def test_a_source_that_cannot_replay_refuses_unless_the_user_insists(store, tmp_
     assert len(rows()) == 5
 
 
+def test_a_source_acknowledges_as_ever_and_so_going_back_is_refused(store, tmp_path):
+    sink, rows = ledger("sqlite", tmp_path)
+    server = Server(log=ORDERS[:5])
+
+    async def main():
+        run = shop(sink, source=Feed(server, Forgetting)).start(store=store, checkpoint_every=2)
+        await asyncio.sleep(5)
+        await run.configure(minimum=0)
+        server.splits["log"] += ORDERS[5:12]
+        await asyncio.sleep(5)
+        assert server.oldest == 12
+        with pytest.raises(StateError, match="acknowledged"):
+            await run.go_back((await run.places())[0])
+        assert run.status().state == "running"
+        await run.drain()
+
+    run_virtual(main())
+    assert rows() == expected("n BETWEEN 1 AND 11")
+
+
 def test_a_file_that_no_longer_has_the_items_refuses(store, tmp_path):
     sink, rows = ledger("sqlite", tmp_path)
     orders = tmp_path / "orders.jsonl"
@@ -344,7 +369,7 @@ def test_secrets_stay_and_a_file_with_the_ruinous_value_is_named(store, tmp_path
     plan, config = run_virtual(main())
     assert (config.minimum, config.key.get_secret_value()) == (10, "second-secret")
     assert "shop.toml still has minimum = 0" in plan.notes[0]
-    assert "-secret" not in repr(plan)
+    assert "-secret" not in str(asdict(plan))
     assert not any(b"-secret" in each.read_bytes() for each in tmp_path.glob("state.db*") if each.is_file())
 
 

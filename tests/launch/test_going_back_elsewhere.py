@@ -5,10 +5,12 @@ import os
 import subprocess
 from contextlib import closing
 
+import psycopg
 import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cli.service.back_command import back_command
+from streamweave_lab.connectors import PostgresTable
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.savepoint_returns import note_return
 from streamweave_lab.state.store import Checkpoint
@@ -47,6 +49,32 @@ def test_the_command_replaces_the_options_that_choose_the_state_and_shows_no_pas
         assert back_command(words, tmp_path, store, "g", "good", True).endswith("good --again 1 --allow-changed")
 
 
+@pytest.mark.parametrize("where", [{}, {"workers": 1, "shards": 2}])
+@forked_workers()
+def test_a_run_with_its_store_and_ledger_in_postgres_goes_back(where, postgres):
+    def rows():
+        with psycopg.connect(postgres) as db:
+            return sorted(db.execute("SELECT n, amount FROM ledger"))
+
+    async def main():
+        graph = shop(PostgresTable("ledger", postgres, "ledger"), speed=2)
+        run = graph.start(store=postgres, checkpoint_every=0.2, **where)
+        await run.started()
+        await until(rows, during=run)
+        await run.configure(minimum=0)
+        await run.tune("orders", speed=1000)
+        await run.done()
+        assert set(rows()) - set(expected())
+        run = await run.go_back((await run.places())[-1])
+        await run.tune("orders", speed=1000)
+        await run.done()
+
+    with psycopg.connect(postgres) as db:
+        db.execute("CREATE TABLE ledger (n bigint, amount bigint)")
+    asyncio.run(main())
+    assert rows() == expected()
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("kind", ["sqlite", "jsonl"])
 @forked_workers()
@@ -76,6 +104,7 @@ def test_a_run_on_workers_goes_back_past_a_ruinous_setting_and_bad_code(kind, tm
         await run.done()
         places = await run.places()
         assert [each.edit.event for each in places] == ["run.changed", "run.changed", "config.applied"]
+        assert places[1].edit.summary == "new code: tax"
         await (await run.go_back(places[1])).done()
 
     asyncio.run(main())

@@ -100,7 +100,7 @@ class EditKeeper:
         self._config = self._run.config
         if self._at_start is not None and copy_resumed is not None and self._copy_before is not None:
             event = self._at_start
-            self._keep(Edited(event.event, event.at, cut_to(event.message, 200)), copy_resumed, None)
+            self._keep(Edited(event.event, event.at, cut_to(event.subject or event.message, 200)), copy_resumed, None)
         else:
             self._begin_job(self._tidy)
 

@@ -31,11 +31,11 @@ _ANSWER_SECONDS = 40.0
 class _Printed:
     """An answer that a cell shows as its text."""
 
-    def _repr_pretty_(self, printer: Any, _cycle: bool) -> None:
-        printer.text(str(self))
+    def __repr__(self) -> str:
+        return str(self)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class Place(_Printed):
     """A state to which a run can go back. Times are seconds since 1970-01-01 UTC."""
 
@@ -48,11 +48,11 @@ class Place(_Printed):
     """None for a savepoint, which stays until it is deleted."""
 
     def __str__(self) -> str:
-        what = "savepoint" if self.edit is None else f"before {self.edit.summary}"
+        what = "savepoint" if self.edit is None else f"before the edit ({self.edit.summary})"
         return printable(f"{self.name}  {clock_text(self.taken_at)}  {byte_size(self.bytes)}  {what}")
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class Places(_Printed):
     """A sequence of the places to go back to, the newest first."""
 
@@ -82,7 +82,7 @@ class Fate:
     """Of a source: how many items it has read since the place; None if that is not known."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class GoingBack(_Printed):
     """What going back to a place would do. Nothing has changed yet."""
 
@@ -103,7 +103,7 @@ class GoingBack(_Printed):
     """Of a service: the command line that goes back, once the service is stopped. Otherwise ""."""
 
     def __str__(self) -> str:
-        lines = [f"{'cannot go' if self.refused else 'going'} back to {self.place}"]
+        lines = [f"{'cannot go' if self.refused else 'can go'} back to {self.place}"]
         lines += [f"refused: {each}" for each in self.refused]
         lines += [each.sentence for each in (*self.sources, *self.sinks)]
         if self.settings or self.changes:

@@ -20,6 +20,7 @@ from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell,
 from streamweave_lab.engine.starting.begin_sinks import loss_warnings
 from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.walks import sources_before
+from streamweave_lab.showing import some_of
 from streamweave_lab.status.losses import losses_text
 
 if TYPE_CHECKING:
@@ -106,15 +107,16 @@ def watch_outer_state(run: Execution) -> None:
 
 def _announce_changes(run: Execution, resume: Resume) -> None:
     """Add the event run.changed: where the sources continue, which code is new, and which state is kept."""
+    new_code = nodes_with_new_code(run.graph, resume.kept)
+    subject = f"new code: {some_of(new_code)}" if new_code else None
     if run.graph.cluster_run is not None:
         # This is one shard of a run on workers. All shards must say the same, so their positions are left out.
         if line := what_is_new(run.graph, resume.kept):
-            run.events.add("run.changed", line, code="new_code")
+            run.events.add("run.changed", line, code="new_code", subject=subject)
         return
-    new_code = nodes_with_new_code(run.graph, resume.kept)
     is_new = new_code or resume.gone or run.graph.nodes.keys() - resume.kept.keys()
     line = resume.changed or what_changed(run.graph, resume)
-    run.events.add("run.changed", line, code="new_code" if is_new else "same_code")
+    run.events.add("run.changed", line, code="new_code" if is_new else "same_code", subject=subject)
     # Earlier results are from the old code, or values are not those in the cell, and the notebook has not said so yet.
     if (is_new or resume.with_settings("") or resume.reason == "failure") and not resume.changed:
         say_under_the_cell(run.name, line)

@@ -155,6 +155,24 @@ def test_a_start_that_changes_nothing_and_a_refused_change_keep_nothing(store):
     assert run_virtual(main()) == [("config.rolled_back", resumed), ("config.applied", resumed)]
 
 
+def test_an_edit_that_crashes_again_and_again_has_one_place_and_ousts_no_other(store):
+    after_edits(store, 1)
+
+    async def main():
+        seen = []
+        for _ in range(3):
+            run = graph().start(graph().config_class(least=7), store=store, resume=True)
+            await asyncio.sleep(1)
+            await run.stop()
+            newest, older = await run.places()
+            assert newest.edit.at == next(each.at for each in run.events if each.event == "config.differs")
+            seen.append((newest.name, older.name))
+        return seen
+
+    (names,) = set(run_virtual(main()))
+    assert sorted(kept_names(store, "g")) == sorted(names)
+
+
 def test_a_checkpoint_of_another_store_is_not_taken_for_the_one_with_its_id(store, tmp_path):
     after_edits(store, 0)
     with closing(sw.SqliteStore(tmp_path / "other.db")) as other:
