@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from copy import deepcopy
-from typing import TYPE_CHECKING, Any, Literal, Self, overload
+from typing import TYPE_CHECKING, Any, Literal, Self, cast, overload
 
 from typing_extensions import TypeVar
 
@@ -51,7 +51,7 @@ from streamweave_lab.operators.windows.folds.reads import (
     reads_of,
 )
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
-from streamweave_lab.operators.windows.folds.several import combined, refuse_uncalled
+from streamweave_lab.operators.windows.folds.several import HasAggregates, combined, rearranging, refuse_uncalled
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold
 from streamweave_lab.operators.windows.on_columns.needs import RUNNING_KERNELS, has_kernels, narrow_fields, why_rows
 
@@ -67,7 +67,7 @@ class _NoInitialError(GraphError, TypeError):
     """A TypeError too, as for any argument that is missing."""
 
 
-class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningResults):
+class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningResults, HasAggregates):
     """Keeps a value for every key, and sends each new one: `value = f(value, item)`, beginning with `initial`.
 
         sw.Reduce("total", lambda total, n: total + n, initial=0)  # 1, 2, 3 → 1, 3, 6
@@ -78,7 +78,8 @@ class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningRes
     An item on which `f` or `key` raises leaves by `error`, and the value stays as it was.
 
     With a dict of folds in the place of `f` and `initial`, the node sends a flat row for each item: a dict with the
-    key's columns and the aggregates so far, as a `Window` does. The column of a single fold is `value`.
+    key's columns and the aggregates so far, as a `Window` does. The column of a single fold is `value`. A run can
+    resume with an added or removed aggregate. The others keep their state, and an added one has only the items since.
 
     `f` may change the value in place and return it. The node sends a copy, whatever the value's class, which takes
     longer the more it contains. The event `node.value_shared` warns of a part that cannot be copied, such as a file,
@@ -96,6 +97,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningRes
 
     keeps_times = True  # each result leaves at once, with the event time of its item
     one_value = True  # `f` gives one result, so generator functions are refused
+    _aggregates_argument = "f"
     _fold: Fold[Any, Any] | None = None
     """All folds combined into one; None if the node has a function instead."""
     _row_layout: RowLayout | None = None
@@ -401,6 +403,19 @@ class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningRes
         if self._fold and (load := self._fold.load):
             values = own_converted(values, load)
         self._values = self._keep_by_key(own_dict(values), self._key_table.save)
+
+    def _with_aggregates(self, state: Any, old: Sequence[str], made_with: Mapping[str, Any]) -> Any:
+        convert = rearranging(old, cast("Any", self._fold).parts)
+
+        def converted(part: Any) -> Any:
+            if isinstance(part, list | tuple):  # the table comes first, before the ages or what is known of columns
+                return type(part)([converted(part[0]), *part[1:]])
+            return {key: convert(saved) for key, saved in part.items()}
+
+        return converted(state)
+
+    def _completeness(self, resume: str, complete_from: float | None) -> str:
+        return f"it is complete for new keys; for the others it has only the items since {resume}"
 
     def _describe_stored(self, stored: Any) -> Held:
         """Describe the value of a key, for users who inspect the state."""

@@ -285,7 +285,7 @@ WORLDS = {
     "explore/slow-graphs.md:1": partial(Shorter, "range(5000)", "range(200)"),
     "explore/time.md:8": Silence,
     "explore/widgets.md:1": partial(Shorter, "range(3000)", "range(100)"),
-    "explore/windows.md:9": Early,
+    "explore/windows.md:10": Early,
     "reference/dead-letters.md:1": RefusedFile,
     "learn/tutorial.md:2": partial(Shorter, "frame,", "frame.head(800),"),  # the suspend is within the first alarm
     "operate/configuration.md:5": Plant,

@@ -40,7 +40,9 @@ def merged_marks(saved: Sequence[Marks], shards: int) -> Marks:
     """
     is_complete = len(saved) == shards
     first = saved[0] if saved else {}
-    merged = {name: first[name] for name in ("kind", MARK, CODE, KEEPS, OUTPUT) if name in first}
+    merged = {name: first[name] for name in ("kind", CODE, KEEPS, OUTPUT) if name in first}
+    if arguments := [marks[MARK] for marks in saved if MARK in marks]:  # a shard without keys has none
+        merged[MARK] = arguments[0]
     if initials := [marks[INITIALS] for marks in saved if INITIALS in marks]:  # a shard without items has none
         merged[INITIALS] = initials[0]
     awake_times = [marks[AWAKE] for marks in saved if AWAKE in marks]

@@ -29,6 +29,7 @@ from streamweave_lab.cluster.plan.columns_between import fields_sent
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.calls.kept_results import Result, key_of
+from streamweave_lab.engine.core.snapshots.aggregates import edits_of_all, with_edits
 from streamweave_lab.engine.core.snapshots.kept_counts import summed_counts
 from streamweave_lab.engine.core.snapshots.unread import PASSED, RESULTS, UNREAD, is_batch_entry, items_in
 from streamweave_lab.engine.resuming.asking import NOT_ASKED, Answers
@@ -61,8 +62,9 @@ def move_state(saved: SavedRun, graph: Graph, plan: SpreadPlan | None, answers: 
     for node in saved_nodes:
         is_moving = node.name in moving
         by_shard = redivided_snapshots(node, saved, next_run) if is_moving else saved.snapshots_of(node.name)
+        edits = edits_of_all(saved.snapshots_of(node.name).values())  # so that all shards say the same
         for shard, snapshot in by_shard.items():
-            snapshots[shard][node.name] = snapshot
+            snapshots[shard][node.name] = with_edits(snapshot, edits) if edits else snapshot
 
     exchanges = {
         exchange_name(edge) for edge in graph.edges if repr(edge) in kept_edges and next_run.is_exchanged(edge)

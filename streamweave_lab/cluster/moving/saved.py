@@ -84,6 +84,9 @@ def layout_of(plan: SpreadPlan) -> dict[str, list[int]]:
     for node in divided_nodes:
         if has_keys(node):
             layout[f"{_describe_key_functions(node)} {node.state_version}"] = []
+    for node in plan.graph:  # with other aggregates, the state of all shards is converted together
+        if names := [*(getattr(facts_of(node).aggregates, "parts", None) or ())]:
+            layout[f"{node.name}: aggregates {sha256(ascii(names).encode()).hexdigest()[:16]}"] = []
     return layout
 
 

@@ -19,6 +19,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots import made_with
+from streamweave_lab.engine.core.snapshots.aggregates import sentences_on_aggregates
 from streamweave_lab.engine.core.snapshots.capture import migrated
 from streamweave_lab.engine.core.snapshots.initials import declared_initials, edited_initials, ignored_edit_text
 from streamweave_lab.engine.core.snapshots.outer_state import watching_trial
@@ -115,6 +116,7 @@ def rehearse_snapshots(
         problems += [str(change) for change in made_with.changes(graph, {name: snapshot})]
         edited = edited_initials(graph[name], declared_initials(graph[name]), snapshot.marks)
         problems += [ignored_edit_text(graph[name], each) for each in edited]
+        problems += [sentence for sentence, _ in sentences_on_aggregates(graph[name], snapshot)]
         if problem:
             prefix = f"{name}: "
             problems.append(prefix + problem.removeprefix(prefix))  # it may begin with the name already

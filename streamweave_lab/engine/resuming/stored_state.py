@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.event_time.downtime import with_active_until_mark
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.core.snapshots.aggregates import with_todays_aggregates
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.node import Node
 from streamweave_lab.state.store import Checkpoint, EncodedState, Reason
@@ -116,7 +117,10 @@ class WholeState:
 
 
 def decoded_snapshot(checkpoint: Checkpoint, name: str, node: Node | None) -> NodeSnapshot:
-    """Decode the snapshot of a node. `node` is None for the end of an edge between shards. Raises: StateError."""
+    """Decode the snapshot of a node, for the aggregates that it has now. Raises: StateError.
+
+    `node` is None for the end of an edge between shards.
+    """
     stored = checkpoint.nodes[name]
     pickled = node is not None and node.pickled_state
     try:
@@ -126,4 +130,5 @@ def decoded_snapshot(checkpoint: Checkpoint, name: str, node: Node | None) -> No
     # Marks are what the engine saves beside the state. Earlier releases did not save until when the node has run,
     # so that mark gets a default.
     marks = with_active_until_mark(values["marks"], node, checkpoint.taken_at)
-    return NodeSnapshot(stored.version, values["state"], marks, values["position"], pickled)
+    snapshot = NodeSnapshot(stored.version, values["state"], marks, values["position"], pickled)
+    return with_todays_aggregates(node, snapshot)

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import math
 import warnings
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from operator import itemgetter
 from typing import Any, Literal, cast, overload
@@ -57,6 +57,7 @@ from streamweave_lab.operators.windows.folds.reads import (
     reads_of,
 )
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, learned_by_all
+from streamweave_lab.operators.windows.folds.several import HasAggregates
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.operators.windows.on_columns.needs import WINDOW_KERNELS, has_kernels, why_rows
@@ -68,6 +69,7 @@ from streamweave_lab.operators.windows.options import (
     granularity_of,
     is_same_size,
 )
+from streamweave_lab.operators.windows.other_aggregates import open_starts, with_other_aggregates
 from streamweave_lab.operators.windows.processing_time import ProcessingTimeState
 from streamweave_lab.operators.windows.quiet_keys import QuietKeys
 from streamweave_lab.operators.windows.sessions.closed_sessions import ClosedSessions
@@ -79,7 +81,7 @@ from streamweave_lab.operators.windows.sliding import MANY_WINDOWS, SlidingState
 from streamweave_lab.operators.windows.split_results import warn_of_split_result
 from streamweave_lab.operators.windows.tumbling import TumblingState
 from streamweave_lab.operators.windows.window_state import Pane, WindowOptions, WindowState
-from streamweave_lab.showing import show
+from streamweave_lab.showing import instant, show
 
 # The key, the value of a fold, and the item. The bound and default let type checkers accept lambdas without types.
 K = TypeVar("K", bound=Any, default=Any)
@@ -100,7 +102,7 @@ _WAITS_FOR: dict[type, Literal["clock"] | None] = {ProcessingTime: "clock", Coun
 _CLOSE_BY_TIME = "give it expire_after=, or use sw.Session; both close the windows of quiet keys"
 
 
-class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, WarnsAboutGraph):
+class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, WarnsAboutGraph, HasAggregates):
     """Groups the items of each key into windows, and sends a result for each group.
 
         sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
@@ -150,6 +152,10 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Wa
     `expire_after` is for `Counting` windows. If a key has had no item for that many seconds of the run's clock, its
     pane is sent with the items that it has. With `expire_by="event_time"` they are seconds of event time.
 
+    A run can resume with an aggregate added to a dict of them, or removed from it. The others keep their state. In a
+    pane that was open, the added one has only the items since the resume. Without any, it has its value for no items,
+    such as a count of 0 or a mean of None; if the `result` of your own fold fails for no items, it is None.
+
     An item on which `key` or the fold raises leaves by `error`, and so does one that needs an event time and has none;
     its pane stays as it was, in all aggregates. A pane whose result cannot be made leaves by `error` as a whole.
 
@@ -159,6 +165,7 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Wa
     """
 
     cut_short_at_end = True  # tells the engine that the end of the input sends incomplete results
+    _aggregates_argument = "how"
     _partly_late_elsewhere = 0
     """The `partly_late` of the other shards, in a node that `gathered` has made."""
 
@@ -596,8 +603,35 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Wa
             memory = {shard: {**memory[shard], "ages": ages[shard]} for shard in deal.shards}
         return {shard: {"size": size, "open": own, **rows, **memory[shard]} for shard, own in open_by_shard.items()}
 
+    def _can_convert(self, state: Any, old: Collection[str], made_with: Mapping[str, Any]) -> bool:
+        if not is_same_size(state["size"], repr(self._size)):
+            return False
+        # Sessions that have not kept their items can continue only the aggregates that merge.
+        staying = (part for name, part in self._options.how.parts.items() if name in old)
+        return not isinstance(self._size, Session) or _kept_items(made_with) or all(part.merge for part in staying)
+
+    def _with_aggregates(self, state: Any, old: Sequence[str], made_with: Mapping[str, Any]) -> Any:
+        return with_other_aggregates(self, self._options, state, old, kept_items=_kept_items(made_with))
+
+    def _open_starts(self, state: Any) -> tuple[float, float] | None:
+        return open_starts(self._size, state)
+
+    def _completeness(self, resume: str, complete_from: float | None) -> str:
+        if complete_from == -math.inf:
+            return "no window was open, so it is complete in all further ones"
+        lack = f"it has only the items since {resume}"
+        if complete_from is None:
+            return f"it is complete from each key's next window on; in the open ones {lack}"
+        kind = "sessions" if isinstance(self._size, Session) else "windows"
+        return f"it is complete in {kind} that start at {instant(complete_from)} or later; in earlier ones {lack}"
+
     def _set_early_wakeup(self) -> None:
         """Set the timer for early results, if they are wanted and it is not set yet."""
         if self._early is not None and self._early_at is None:
             self._early_at = self.clock.now() + self._early
             self.wake_at(self._early_at)
+
+
+def _kept_items(made_with: Mapping[str, Any]) -> bool:
+    """Return whether sessions have kept their items, by the saved descriptions of a Window's arguments."""
+    return "no" in made_with.get("merge", ())

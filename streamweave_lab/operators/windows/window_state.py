@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from datetime import UTC, tzinfo
 from math import inf
 from types import CoroutineType
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar, cast
 
 from streamweave_lab.errors import NoEventTimeError
 from streamweave_lab.graph.batch import Batch
@@ -39,6 +39,7 @@ from streamweave_lab.operators.values.restoring import own_converted
 from streamweave_lab.operators.values.sent_copies import SentCopies
 from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
+from streamweave_lab.operators.windows.folds.several import HasAggregates
 from streamweave_lab.operators.windows.key_memory import KeyMemory
 from streamweave_lab.operators.windows.late_rule import report_partly_late
 from streamweave_lab.operators.windows.on_columns.few_rows import NeededRows
@@ -118,7 +119,11 @@ class WindowState(ABC):
         self.row_maker: RowMaker | None = None
         """Makes the results as flat rows, if `how` has several aggregates."""
         if options.layout is not None:
-            self.row_maker = options.layout.maker(copy=self.copy_result, zone=_zone_of(options.size))
+            self.row_maker = options.layout.maker(
+                copy=self.copy_result,
+                zone=_zone_of(options.size),
+                is_added=lambda name: name in cast("HasAggregates", node)._added_aggregates,
+            )
         self.fold, self.make_result = self.choose_fold(options.how)
         # Sliding windows may take the parts of a batch in later turns, or give them back, so their rows are whole.
         fields = None if isinstance(options.size, Sliding) else narrow_fields(options.how, options.key)

@@ -24,6 +24,7 @@ from streamweave_lab.engine.core.failures.reopening import restarts_from_snapsho
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
+from streamweave_lab.engine.core.snapshots.aggregates import aggregate_marks, report_aggregates
 from streamweave_lab.engine.core.snapshots.carried import loss_marks, saved_losses
 from streamweave_lab.engine.core.snapshots.changed_keys import LoggedState, StateLog
 from streamweave_lab.engine.core.snapshots.code_marks import CODE, code_at_the_start
@@ -79,6 +80,7 @@ def with_marks(runner: NodeRunner, copied: Any, *, is_final: bool = False) -> No
         "inputs": {channel.name: [channel.watermark, channel.idle] for channel in runner.ins},
         CODE: code_at_the_start(runner.core)[node.name],
         **marks_of(node),  # the arguments that give its state a meaning
+        **aggregate_marks(node),  # which of its aggregates lack earlier items
         **active_until_mark(runner),  # until when it has run, if it has deadlines that wait for items
         **loss_marks(runner, copied),  # what its results lack, and what would be lost with it
         **initial_marks(runner),  # the first values with which its state began
@@ -137,6 +139,7 @@ def restore(core: Restorable, runner: NodeRunner, kept: NodeSnapshot) -> None:
         else:  # the node may change what it gets, and a restart needs the original
             restore_logic(node, copy_state(saved_state) if _may_go_back(runner) else saved_state, kept)
         report_ignored_edits(runner, kept.marks)
+        report_aggregates(runner, kept)
     # If the node fails before the next checkpoint, it restarts from here.
     core.newest_snapshots[node.name] = replace(kept, version=node.state_version, state=saved_state)
     marks = kept.marks

@@ -11,6 +11,7 @@ descriptions and must still read ours, so do not change how anything is describe
 from __future__ import annotations
 
 import re
+from ast import literal_eval
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from dis import get_instructions
@@ -42,6 +43,8 @@ _NUMBER = re.compile(r"(?<![\w.])\d+(\.\d+)?(e[+-]?\d+)?(?![\w.])")
 """A number that is not part of a name."""
 _TEXT = r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*\""""
 """A string literal."""
+_NAMED_KIND = re.compile(rf"({_TEXT}): (sw\.\w+)")
+"""One of several aggregates, as `_describe` writes it."""
 _WORD = re.compile(rf"{_TEXT}|[\w.+-]+|[^\s,]")
 """A string literal, a name or number, or a single other character."""
 _SET = re.compile(rf"{_TEXT}|\{{(?P<members>(?:{_TEXT}|[^{{}}:'\"])*)\}}")
@@ -67,6 +70,8 @@ class Change:
         now = "whose code has changed" if self.now == self.was else f"which is now {self.now}"
         change = f"{self.node}: its state was made with {self.argument}={self.was}, {now}"
         start_anew = "give the node another name and pass allow_changed=True to start it without state"
+        if self.argument.endswith("]"):  # one of several aggregates, as `_fold_parts` names them
+            start_anew = "give the aggregate another name to start only it without state"
         if self.may_fit:
             return (
                 f"{change}; if both give the same results, pass allow_changed=True to continue; otherwise {start_anew}"
@@ -111,6 +116,12 @@ def changes(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> Iterator[Change]:
             is_edited = argument in fingerprints and fingerprints[argument] != now[_CODE].get(argument)
             if not is_same_kind or not was.is_same_function(is_now, same_python=same_python, is_edited=is_edited):
                 yield Change(name, argument, str(was), str(is_now), may_fit=is_same_kind)
+
+
+def aggregate_kinds(described: Mapping[str, Any], argument: str) -> dict[str, str]:
+    """Return the kinds of an argument's named aggregates, by name and in order; nothing if it is something else."""
+    kind = described.get(argument, [""])[0]
+    return {literal_eval(name): each for name, each in _NAMED_KIND.findall(kind)} if kind.startswith("{") else {}
 
 
 def check_made_with(graph: Graph, kept: Mapping[str, NodeSnapshot], *, allow_changed: bool) -> None:

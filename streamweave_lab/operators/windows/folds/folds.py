@@ -269,16 +269,16 @@ def _extreme(name: str, f: Callable[[S], V] | Names, *, greatest: bool) -> Fold[
 
     def step(best: Any, item: S) -> Any:
         value: Any = check_order(value_of(item))
-        return value if best is _NOTHING or beats(value, best) else best
+        return value if best is None or beats(value, best) else best
 
     def take(known: Any, values: list[Any]) -> Any:
         check_orders(values)
-        return best_of(values if known is _NOTHING else [known, *values])
+        return best_of(values if known is None else [known, *values])
 
     def merge(one: Any, other: Any) -> Any:
-        return other if beats(other, one) else one
+        return other if one is None or (other is not None and beats(other, one)) else one
 
-    return Fold(_NOTHING, step, _or_none, merge, plain=True, at_once=AtOnce(value_of, take), name=name, of=value_of)
+    return Fold(None, step, None, merge, plain=True, at_once=AtOnce(value_of, take), name=name, of=value_of)
 
 
 def std(f: Callable[[S], float] | str) -> Fold[S, float | None]:
@@ -491,10 +491,6 @@ def _name_for_text_warning(name: str, f: Callable[[Any], Any]) -> str | None:
     return written(name, f) if may_be_mistaken_text(f) else None
 
 
-def _or_none(value: Any) -> Any:
-    return None if value is _NOTHING else value
-
-
 def _plus(total: Any, value: Any) -> Any:
     """Return `total + value`. Raises: NotANumberError if the value is NaN."""
     if type(value) is not int and is_nan(value):
@@ -510,14 +506,5 @@ def _add_all(total: Any, values: list[Any]) -> Any:
             _plus(0, value)
     return result
 
-
-class _Nothing:
-    """The value of no items. There is one instance, which copies share."""
-
-    def __deepcopy__(self, _memo: object) -> _Nothing:
-        return self
-
-
-_NOTHING = _Nothing()
 
 AGGREGATE_MAKERS.update((fold, count, sum, mean, min, max, std, first, last, count_distinct, max_by, min_by))

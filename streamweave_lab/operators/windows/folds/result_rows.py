@@ -16,16 +16,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from copy import deepcopy
 from datetime import UTC, datetime, timedelta, tzinfo
 from decimal import Decimal
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any
 
 from streamweave_lab.clock import UTC_EPOCH
-from streamweave_lab.errors import GraphError
+from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.fields.picking import expression_of, names_of
 from streamweave_lab.graph.items.item_fields import fields_or_none
-from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
 from streamweave_lab.operators.windows.folds.several import Aggregates, compiled, listed
 from streamweave_lab.showing import show
 
@@ -83,12 +84,18 @@ class RowLayout:
                     raise _clash(owner, column, origin, f"a field of the item {show(name, 80)}")
 
     def maker(
-        self, *, copy: Callable[[Any], Any] | None, zone: tzinfo = UTC, fills: Mapping[str, str] | None = None
+        self,
+        *,
+        copy: Callable[[Any], Any] | None,
+        zone: tzinfo = UTC,
+        fills: Mapping[str, str] | None = None,
+        is_added: Callable[[str], bool] | None = None,
     ) -> RowMaker:
         """Return what makes the rows of one run. `copy`, if given, copies the values that may change later.
 
         With `fills`, its function is `make(row, accumulator)`, and puts the columns into that row. `fills` has
         quicker source for the results of some built-in aggregates, by the name of their kind.
+        `is_added(name)` says whether an aggregate was added at a resume, so that it may have had no item of a pane.
         """
         moment = lru_cache(maxsize=64)(lambda seconds: as_datetime(seconds, zone))  # panes share their window's times
         # `names` are the globals of the generated function; the user's column names get into it only through these.
@@ -105,6 +112,8 @@ class RowLayout:
             if part.name == "sum" and (summed := expression_of(part.of)) is not None:  # not for a user's function
                 sum_learner = learners[name] = _Sum(summed)
                 result = sum_learner.result
+            if is_added and result and is_users_fold(part):
+                result = _or_none_if_empty(result, part.initial, partial(is_added, name))
             names[f"result{n}"] = result
             value = f"a{n}" if result is None else f"result{n}(a{n})"
             if fills and part.name in fills:
@@ -129,6 +138,28 @@ class RowLayout:
         return RowMaker(compiled(parameters, [*lines, f"return {{{', '.join(cells)}}}"], names), learners)
 
 
+def _or_none_if_empty(result: Callable[[Any], Any], initial: Any, is_added: Callable[[], bool]) -> Callable[[Any], Any]:
+    """Return a user's `result`, which gives None for an added aggregate if it fails as it does without any item."""
+
+    def guarded(accumulator: Any) -> Any:
+        try:
+            return result(accumulator)
+        except user_failure() as error:
+            if is_added() and type(error) is _failure_of(result, deepcopy(initial)):
+                return None
+            raise
+
+    return guarded
+
+
+def _failure_of(result: Callable[[Any], Any], accumulator: Any) -> type[BaseException] | None:
+    try:
+        result(accumulator)
+    except user_failure() as error:
+        return type(error)
+    return None
+
+
 def _assignment(cell: str) -> str:
     """Return the statement that puts a cell, which is written as in a dict display, into `row`."""
     name, _, value = cell.partition(": ")
@@ -147,14 +178,16 @@ class RowMaker:
         """By the name of the aggregate."""
         self._is_new = True
         """Whether it has not seen an item yet."""
+        self._unlearned = [*learners]
+        """The names of the learners that have not seen one. After a resume, these are the added aggregates."""
 
     def learn(self, items: Sequence[Any]) -> None:
         """Show the learners the very first item, so that even the first row has the right columns and types."""
-        if self._is_new and len(items):
+        if (self._is_new or self._unlearned) and len(items):
             self._is_new = False
-            for learner in self._learners.values():
+            while self._unlearned:
                 with suppress(Exception):  # the fold fails for this item too, and reports it
-                    learner.learn(items[0])
+                    self._learners[self._unlearned.pop()].learn(items[0])
 
     def read_with(self, fold: Fold[Any, Any]) -> None:
         """Learn with the parts of this fold, whose settings have their values."""
@@ -164,11 +197,13 @@ class RowMaker:
 
     def snapshot(self) -> dict[str, Any] | None:
         """Return what was learned, as plain data."""
-        return None if self._is_new else {name: learner.known for name, learner in self._learners.items()}
+        learned = {name: each.known for name, each in self._learners.items() if name not in self._unlearned}
+        return None if self._is_new else learned
 
     def restore(self, state: dict[str, Any] | None) -> None:
         """Continue with what was learned."""
         self._is_new = state is None
+        self._unlearned = [name for name in self._learners if name not in (state or ())]
         for name, learner in self._learners.items():
             known = (state or {}).get(name)
             # The name may now belong to another kind of aggregate. Only an _ItemColumns knows a tuple.

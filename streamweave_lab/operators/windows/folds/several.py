@@ -17,20 +17,66 @@ values)` adds a list of such values. Its `check(values)` raises if `take` would,
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import copy, deepcopy
-from typing import Any
+from operator import itemgetter
+from types import MappingProxyType
+from typing import Any, ClassVar
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.code.generated import generated_function
 from streamweave_lab.graph.fields.no_values import AGGREGATE_MAKERS
 from streamweave_lab.graph.fields.picking import names_of
+from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.values.copies import copy_data
+from streamweave_lab.operators.values.value_shapes import can_change
 from streamweave_lab.operators.windows.folds.folds import AtOnce, Fold
 from streamweave_lab.showing import show
 
 Aggregates = Mapping[str, Fold[Any, Any]]
 """Folds by the names of their columns."""
+
+
+class HasAggregates(Node):
+    """A node whose saved state can be converted when named aggregates are added, removed or reordered.
+
+    In the methods, `old` has the names of the saved aggregates in their order, and `made_with` the saved descriptions
+    of the node's arguments.
+    """
+
+    _aggregates_argument: ClassVar[str]
+    """The name of the aggregates in `made_with()`."""
+    _added_aggregates: Mapping[str, tuple[Any, ...]] = MappingProxyType({})
+    """By name, what the engine has noted of the aggregates that lack items from before a resume."""
+
+    def _can_convert(self, state: Any, old: Collection[str], made_with: Mapping[str, Any]) -> bool:
+        """Return whether the other arguments of the node allow to convert a snapshot."""
+        return True
+
+    def _with_aggregates(self, state: Any, old: Sequence[str], made_with: Mapping[str, Any]) -> Any:
+        """Return a snapshot for the node's present aggregates. The given one stays as it is."""
+        raise NotImplementedError
+
+    def _open_starts(self, state: Any) -> tuple[float, float] | None:
+        """Return the earliest start of a saved window, and the first start after all; None without such times."""
+        return None
+
+    def _completeness(self, resume: str, complete_from: float | None) -> str:
+        """Return a clause that says which items an aggregate has that was added at this `resume`."""
+        raise NotImplementedError
+
+
+def rearranging(old: Sequence[str], parts: Aggregates) -> Callable[[Any], tuple[Any, ...]]:
+    """Return a function that converts a saved accumulator of the aggregates named `old` into one of `parts`."""
+
+    def member(name: str, part: Fold[Any, Any]) -> Callable[[Any], Any]:
+        if name in old:
+            return itemgetter(old.index(name))
+        empty = part.initial if part.save is None else part.save(deepcopy(part.initial))
+        return (lambda _: deepcopy(empty)) if can_change(empty) else (lambda _: empty)
+
+    members = [member(name, part) for name, part in parts.items()]
+    return lambda saved: tuple([each(saved) for each in members])
 
 
 def refuse_uncalled(owner: object, how: object) -> None:
