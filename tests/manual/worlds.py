@@ -58,6 +58,13 @@ class Shorter(World):
         self.replacements[whole] = part
 
 
+class Answering(World):
+    """The example has a call that hangs, for which a suspend would wait."""
+
+    def prepare(self):
+        self.replacements |= {'"label", hangs)': '"label", label)', 'await run.set_aside("label")': ""}
+
+
 class Plant(World):
     def config(self):
         return self.names["Plant"]()
@@ -267,6 +274,7 @@ class Relay(Server):
 
 
 WORLDS = {
+    "explore/calls.md:5": Answering,
     "explore/connectors/feeding.md:1": Queues,
     "explore/connectors/kafka.md:1": Kafka,
     "explore/connectors/mqtt.md:1": MQTT,

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar
 
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
-from streamweave_lab.showing import how_many
+from streamweave_lab.showing import duration, how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
@@ -36,6 +36,8 @@ class SetAside:
     """Whether the run is paused, so that the items leave only when it resumes."""
     problem: str | None = None
     """Which shard could not be asked."""
+    advice: str = ""
+    """If there are calls, but none hangs yet: when one will, and what ends it sooner."""
     message: str = field(default="", compare=False)
     """All of this in words."""
 
@@ -45,6 +47,7 @@ class SetAside:
     def _clauses(self) -> Iterator[str]:
         if not self.calls:
             yield f"{self.node} has no call that hangs, so nothing was set aside"
+            yield self.advice
             return
         leave = "leaves" if self.items == 1 else "leave"
         when = " when the run resumes" if self.is_paused else ""
@@ -64,7 +67,8 @@ class SetAside:
 
     def __add__(self, other: SetAside) -> SetAside:
         counts = self.items + other.items, self.calls + other.calls, self.threads + other.threads
-        return SetAside(self.node, *counts, self.is_paused or other.is_paused, self.problem or other.problem or None)
+        problem = self.problem or other.problem or None
+        return SetAside(self.node, *counts, self.is_paused or other.is_paused, problem, self.advice or other.advice)
 
 
 @dataclass(frozen=True)
@@ -87,6 +91,7 @@ class SetCallsAside:
             calls=len(calls),
             threads=sum(runner.calls_in(call) == "threads" for call in calls),
             is_paused=run.core.paused,
+            advice="" if calls else _advice(runner, run.core.clock.now()),
         )
         if calls:
             watch.set_aside(calls)
@@ -97,6 +102,20 @@ class SetCallsAside:
     def not_done(self, why: str, letters: int) -> SetAside:
         """Return the report of a shard that could not be asked."""
         return SetAside(self.node, problem=why)
+
+
+def _advice(runner: AsyncRunner, now: float) -> str:
+    """Return what the user can do about calls that do not hang yet; "" if there is none."""
+    watch = runner.calls
+    if (oldest := watch.oldest(now)) is None or watch.is_setting_aside():
+        return ""
+    if watch.timeout is None:
+        then = f"counts as hanging after {duration(watch.patience(now))}; ask again then"
+    else:
+        then = f"times out after {duration(watch.timeout)}; wait for that"
+    can_tune = "timeout" in runner.node._tunable_arguments()
+    sooner = ", or tune a shorter timeout, which also applies to calls under way" if can_tune else ""
+    return f"a call has run for {duration(oldest)}, and {then}{sooner}"
 
 
 def _runner_of(run: Execution, node: str) -> AsyncRunner:

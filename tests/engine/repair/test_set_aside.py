@@ -160,6 +160,30 @@ def test_a_drain_that_waits_for_the_call_is_complete() -> None:
 # --- Refusals ---
 
 
+@pytest.mark.parametrize(
+    ("timeout", "words"),
+    [(None, "counts as hanging after 30 s; ask again then"), (50, "times out after 50 s; wait for that")],
+)
+def test_one_who_asks_too_early_learns_when_to_ask_and_that_a_timeout_ends_the_call_now(timeout, words) -> None:
+    async def main() -> None:
+        run = around(sw.Call("call", never_five, timeout=timeout), [1, 5, 2], every=100).start()
+        await asyncio.sleep(50)
+        assert repr(await aside(run)) == "call has no call that hangs, so nothing was set aside"
+        await asyncio.sleep(62)
+        report = await aside(run)
+        assert (SetAside("call") + report).message == (
+            f"call has no call that hangs, so nothing was set aside; a call has run for 12 s, and {words}, or tune a "
+            f"shorter timeout, which also applies to calls under way"
+        )
+        assert (report.has_acted, failures(run)) == (False, [])
+        await run.tune("call", timeout=10)
+        await asyncio.sleep(0.1)
+        assert failures(run) == [(5, CallTimeoutError)]
+        await run.stop()
+
+    run_virtual(main())
+
+
 def test_it_is_refused_without_an_error_edge_and_the_hang_says_how_to_get_one() -> None:
     async def main() -> None:
         path = sw.Replay("numbers", range(20)) >> KINDS["Call"]() >> sw.Collect("good")
