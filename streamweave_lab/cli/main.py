@@ -115,6 +115,7 @@ COMMANDS = {
     "pause": Entry(f"{PACKAGE}.remote:pause", "Pause a run."),
     "resume": Entry(f"{PACKAGE}.remote:resume", "Resume a paused run."),
     "reload": Entry(f"{PACKAGE}.remote:reload", "Reload the configuration of a run."),
+    "preview": Entry(f"{PACKAGE}.config:preview", "Show what other settings would do to the next items."),
     "tune": Entry(f"{PACKAGE}.tune:tune", "Change a concurrency, a lag or a pace while a graph runs."),
     "checkpoint": Entry(f"{PACKAGE}.remote:checkpoint", "Save a checkpoint of a run now."),
     "savepoint": Entry(f"{PACKAGE}.remote:savepoint", "Save the state of a run under a name, to go back to."),

@@ -61,6 +61,7 @@ class WeaveMagics(Magics):
             %weave savepoint [name] LABEL         save it as the savepoint LABEL, to go back to with resume=
             %weave reload [name]                  read the configuration again and apply it
             %weave tune [name] NODE lag=70s       change arguments of a node, such as its concurrency or lag
+            %weave preview [name] minimum=40      show what other settings would do to the next items
             %weave stop   [name]                  end now; items in flight are dropped and counted
 
         You can leave out the name if there is only one run. A run in another process, to which `sw.attach` has
@@ -92,6 +93,8 @@ def _carry_out(command: Command) -> Asked | Explained | Table:
         options["name"] = check_name(command.savepoint)
     if command.tuning is not None:
         options["node"] = command.tuning
+    if command.change is not None:
+        options["change"] = command.change
     warning = drain_warning(run.status(), options.get("timeout", USUAL_TIMEOUT)) if command.verb == "drain" else None
     with acting("magic"):  # the run's events say who has asked
         future = run.ask(verbs.row_of(command.verb).name, **options)
@@ -137,7 +140,19 @@ def _reason_to_refuse(verb: str, run: LocalRun | RemoteRun) -> str | None:
 
 # --- Parse and complete a line ---
 
-VERBS = ("runs", "status", "explain", "drain", "suspend", "checkpoint", "savepoint", "reload", "tune", "stop")
+VERBS = (
+    "runs",
+    "status",
+    "explain",
+    "drain",
+    "suspend",
+    "checkpoint",
+    "savepoint",
+    "reload",
+    "tune",
+    "preview",
+    "stop",
+)
 
 _VERBS_WITH_TIMEOUT = [name for name, verb in verbs.VERBS.items() if verb.takes("timeout")]
 """The verbs that take --timeout."""
@@ -159,6 +174,8 @@ class Command:
     savepoint: str | None = None
     tuning: dict[str, dict[str, str]] | None = None
     """For `tune`: the texts of the new values, by node and argument."""
+    change: dict[str, str] | None = None
+    """For `preview`: the texts of the values to try, by name."""
 
 
 def parse(line: str) -> Command:
@@ -175,11 +192,21 @@ def parse(line: str) -> Command:
         raise NotUnderstoodError("%weave savepoint needs a name for the savepoint, as in %weave savepoint before-1.5")
     savepoint = names.pop() if verb == "savepoint" else None
     names, tuning = _split_off_tuning(names) if verb == "tune" else (names, None)
+    names, change = _split_off_change(names) if verb == "preview" else (names, None)
     max_names = 0 if verb == "runs" else 1
     if len(names) > max_names:
         takes = "the name of one run" if max_names else "no name"
         raise NotUnderstoodError(f"%weave {verb} takes {takes}, not {' '.join(names)!r}")
-    return Command(verb, names[0] if names else None, timeout, savepoint, tuning)
+    return Command(verb, names[0] if names else None, timeout, savepoint, tuning, change)
+
+
+def _split_off_change(words: list[str]) -> tuple[list[str], dict[str, str]]:
+    """Split the words after `preview` into the name of a run, if there is one, and the values to try."""
+    names = [word for word in words if "=" not in word]
+    values = dict(word.split("=", 1) for word in words if "=" in word)
+    if not values or len(names) + len(values) != len(words):
+        raise NotUnderstoodError("%weave preview needs each new value once, as in %weave preview minimum=40")
+    return names, values
 
 
 def _split_off_tuning(words: list[str]) -> tuple[list[str], dict[str, dict[str, str]]]:

@@ -4,6 +4,7 @@ import pytest
 
 import streamweave_lab as sw
 from tests.random_graphs.__main__ import main
+from tests.random_graphs.previews import PreviewCase
 from tests.random_graphs.scales import changed
 from tests.random_graphs.trial import Trial
 
@@ -26,6 +27,13 @@ def cases(scale: str, way: str, *, daily: int = 0, in_all: int) -> list[object]:
 def test_a_random_graph_gives_the_results_of_plain_python(scale: str, way: str, seed: int) -> None:
     trial = Trial(seed, scale, way)
     assert trial.problems() == [], trial.command
+
+
+@pytest.mark.parametrize("seed", [pytest.param(n, marks=() if n < 4 else pytest.mark.long) for n in range(100)])
+def test_a_preview_equals_two_real_runs_from_the_same_checkpoint_and_leaves_the_run_untouched(seed: int) -> None:
+    case = PreviewCase(seed)
+    assert case.problems() == []
+    assert seed >= 4 or (case.preview.items and case.preview.differs), "the quick seeds must have something to compare"
 
 
 def test_a_seed_has_the_same_operations_at_the_same_moments_each_time(capsys: pytest.CaptureFixture[str]) -> None:

@@ -460,6 +460,16 @@ async def test_a_kernel_that_shuts_down_suspends_its_own_workers_and_leaves_a_cl
 
 
 @on_a_loop
+async def test_a_preview_answers_or_is_refused_on_workers(run):
+    asked = run.preview({}, items=1, timeout=PATIENCE)
+    if run.status().shards:
+        with pytest.raises(StateError, match="without workers="):
+            await asked
+    else:
+        assert ((await asked).items, run.status().state) == (1, "running")
+
+
+@on_a_loop
 async def test_a_breakpoint_is_set_and_removed_without_a_pause_or_is_refused_on_workers(run):
     asked = run.pause(when=sw.col("value") < -1, at=run.status().edges[0].source)
     if run.status().shards:

@@ -1,4 +1,4 @@
-"""The commands `streamweave-lab config`: show, set, diff, history and rollback.
+"""The commands `streamweave-lab config`: show, set, diff, history and rollback. And `streamweave-lab preview`.
 
 Most work in two ways. Given a GRAPH or a FILE, they read files on this machine. Otherwise they ask the run at --url
 over HTTP. Settings have dotted names, such as "sink.path", and only "live" ones can change during a run. `Exit.DRAINED`
@@ -19,6 +19,7 @@ import click
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import LazyGroup
 from streamweave_lab.cli.options import (
+    Seconds,
     assignment,
     change_options,
     config_options,
@@ -29,13 +30,16 @@ from streamweave_lab.cli.options import (
 )
 from streamweave_lab.cli.output import put_json, put_table, say, settings, when
 from streamweave_lab.config.layers import place_of
+from streamweave_lab.engine.previewing.arguments import MOST_ITEMS, MOST_SECONDS, USUAL_ITEMS, USUAL_SECONDS
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.masking.hiding import hide_in_values
 
 if TYPE_CHECKING:
     from streamweave_lab.config.diff import Plan
     from streamweave_lab.config.model import Config
+    from streamweave_lab.engine.previewing.answer import Preview
     from streamweave_lab.graph.graph import Graph
+    from streamweave_lab.http.client.remote_run import RemoteRun
 
 _optional_graph = click.argument("spec", metavar="[GRAPH]", required=False)
 
@@ -119,15 +123,59 @@ def set_values(
     """
     from streamweave_lab.cli.commands.remote import reload_result, request
 
+    texts = _texts_of(words)
+    run = remote_run(url, token_file, ca)
+    changes = _values_for(run, texts)
+    request(run, "configure", as_json, reload_result, changes=changes, why=why, verify=verify, strict=strict)
+
+
+@click.command()
+@click.argument("words", metavar="NAME=VALUE...", nargs=-1, required=True)
+@click.option(
+    "--items", type=click.IntRange(1, MOST_ITEMS), default=USUAL_ITEMS, show_default=True, help="How many to try."
+)
+@click.option(
+    "--timeout",
+    type=Seconds(min=0, min_open=True, max=MOST_SECONDS),
+    default=USUAL_SECONDS,
+    show_default=True,
+    metavar="SECONDS",
+    help="Half of it is for waiting for items.",
+)
+@click.option("--calls", is_flag=True, help="Really make the calls of async nodes, instead of stopping before them.")
+@process_options
+@json_option
+def preview(
+    words: tuple[str, ...], url: str | None, token_file: Path | None, ca: Path | None, as_json: bool, **limits: Any
+) -> None:
+    """Show what other settings would do to the next items of a run, as in `preview least=0 rows.lag=70s`.
+
+    Nothing is written, and the run goes on as it is. Exit codes: 0 shown, 70 the rows are incomplete or nothing could
+    be tried, 78 the settings would be refused.
+    """
+    from streamweave_lab.cli.commands.remote import request
+
+    texts = _texts_of(words)
+    run = remote_run(url, token_file, ca)
+    request(run, "preview", as_json, _preview_result, change=_values_for(run, texts), **limits)
+
+
+def _preview_result(answer: Preview) -> tuple[str, Exit]:
+    return repr(answer), Exit.DRAINED if answer.complete else Exit.FAILED
+
+
+def _texts_of(words: tuple[str, ...]) -> dict[str, str]:
     texts: dict[str, str] = {}
     for word in words:
         name, text = assignment(word, "least=0", given=texts)
         texts[name] = text
-    run = remote_run(url, token_file, ca)
+    return texts
+
+
+def _values_for(run: RemoteRun, texts: dict[str, str]) -> dict[str, Any]:
     in_force = run.status().config
     present = {name: json.loads(value) for name, value in settings(in_force.values if in_force else {})}
-    changes = {name: _value_of(name, text, present.get(name)) for name, text in texts.items()}
-    request(run, "configure", as_json, reload_result, changes=changes, why=why, verify=verify, strict=strict)
+    return {name: _value_of(name, text, present.get(name)) for name, text in texts.items()}
 
 
 @config.command()

@@ -57,7 +57,7 @@ class SinkPreview:
     first_difference: str | None = None
     """The first node on the way to this sink that sends other items; None if the sink gets the same."""
     stopped_before: str | None = None
-    """The node, such as a Call, because of which the preview has not reached this sink. Its lists are empty then."""
+    """The node, such as a Call, before which the preview stops on a way to this sink. The lists lack those rows."""
 
     @property
     def before(self) -> list[Any]:
@@ -106,16 +106,21 @@ class SinkPreview:
         return self.rows.get(kind, RowTexts()).first[:most]
 
     @property
+    def _has_rows(self) -> bool:
+        return bool(self._count("before") or self._count("after"))
+
+    @property
     def summary(self) -> str:
         """One line with the counts, and the first difference."""
-        if self.stopped_before is not None:
+        if self.stopped_before and not self._has_rows:
             return f"{self.name}: not reached, because the preview stops before {self.stopped_before}"
+        name = f"{self.name}, without what comes through {self.stopped_before}" if self.stopped_before else self.name
         if not self.differs:
-            return f"{self.name}: {how_many(self._count('after'), 'row')}, no difference"
+            return f"{name}: {how_many(self._count('after'), 'row')}, no difference"
         kinds = {"added": "added", "removed": "removed", "changed": "changed_to"}
         counts = ", ".join(f"{self._count(kind):,} {word}" for word, kind in kinds.items() if self._count(kind))
         sizes = f"{self._count('before'):,} → {how_many(self._count('after'), 'row')}"
-        return f"{self.name}: {sizes} ({counts}); the first difference is at {self.first_difference}"
+        return f"{name}: {sizes} ({counts}); the first difference is at {self.first_difference}"
 
     def _differences(self) -> Iterator[tuple[str, RowText, RowText | None]]:
         """Yield a sign and a row for the first differences, and for a changed row also what it was."""
@@ -129,7 +134,7 @@ class SinkPreview:
         return [f"… and {left_out:,} more"] if left_out else []
 
     def __repr__(self) -> str:
-        rows = [f"{sign} {f'{was.text} → ' if was else ''}{row.text}" for sign, row, was in self._differences()]
+        rows = [f"{sign} {_change_text(was, row) if was else row.text}" for sign, row, was in self._differences()]
         return "\n  ".join([self.summary, *rows, *self._rest()])
 
     def _repr_html_(self) -> str:
@@ -150,6 +155,13 @@ _COLORS = {"-": "#d6272822", "+": "#2ca02c22", "~": "transparent"}  # they suit 
 
 def _cells(row: RowText | None) -> dict[str, str]:
     return {} if row is None else {cell.name: cell.text for cell in row.cells} or {"item": row.text}
+
+
+def _change_text(was: RowText, row: RowText) -> str:
+    old, new = _cells(was), _cells(row)
+    if len(new) == 1 or old.keys() != new.keys() or old == new:  # cells are cut, so they may hide the difference
+        return f"{was.text} → {row.text}"
+    return ", ".join(f"{name}: {text}" + f" → {new[name]}" * (text != new[name]) for name, text in old.items())
 
 
 def _cell_html(old: str, new: str) -> str:
@@ -199,7 +211,7 @@ class Preview:
         return f"Preview of {self.graph} ({'; '.join(self.changes)})"
 
     def _shown_sinks(self) -> list[SinkPreview]:
-        has_rows = self.items or any(sink.before or sink.after for sink in self.sinks.values())
+        has_rows = self.items or any(sink._has_rows for sink in self.sinks.values())
         return sorted(self.sinks.values(), key=lambda sink: not sink.differs) if has_rows else []
 
     def __repr__(self) -> str:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
@@ -32,6 +32,8 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.values.copies import copy_state
 
+Convert = Callable[[str], Any]
+
 
 @dataclass(frozen=True)
 class Version:
@@ -39,6 +41,8 @@ class Version:
 
     graph: Graph
     config: Config | None
+    conversions: Mapping[str, Mapping[str, Convert]] = field(default_factory=dict)
+    """By source and column: the run has read texts there, but this version would have read values."""
 
 
 @dataclass(frozen=True)
@@ -108,7 +112,13 @@ def _edit(old: Version, graph: Graph, code: Mapping[str, str]) -> Change:
         for name in sources
         if name in edited
     ]
-    return Change(old, new, tuple(described) or ("another graph",), (*notes, *_of_columns(old, new)))
+    conversions: dict[str, dict[str, Convert]] = {}
+    for name, column, convert in _retyped_columns(old, new):
+        if convert is None:
+            notes.append(f"{name} may give its column {column!r} another type in the edited graph than it has here.")
+        else:
+            conversions.setdefault(name, {})[column] = convert
+    return Change(old, replace(new, conversions=conversions), tuple(described) or ("another graph",), tuple(notes))
 
 
 def _config_for(graph: Graph, old: Version) -> Config | None:
@@ -139,20 +149,16 @@ def _of_pace(old: Version, new: Version) -> Iterator[str]:
                 yield f"{source}.{name} has no effect here: the items come when the run has read them."
 
 
-def _of_columns(old: Version, new: Version) -> Iterator[str]:
-    """Yield a note for each column of texts that the edited graph would have its source convert otherwise."""
+def _retyped_columns(old: Version, new: Version) -> Iterator[tuple[str, str, Convert | None]]:
+    """Yield each source and column of texts that it would convert otherwise in the edited graph, and how, if known."""
     old_uses = old.graph._field_uses_under(old.config)
     for name, uses in new.graph._field_uses_under(new.config).items():
         source: Any = new.graph[name]
         for column in uses.by_name:
-            if (
-                uses.needs_values(column) != old_uses.get(name, uses).needs_values(column)
-                and source._keeps_text(column) is None
-            ):
-                yield (
-                    f"{name} may give its column {column!r} another type in the edited graph; here it has the type "
-                    f"that the run has read."
-                )
+            needs_values = uses.needs_values(column)
+            if needs_values != old_uses.get(name, uses).needs_values(column) and source._keeps_text(column) is None:
+                value_of = source._cell_converter() if needs_values else None
+                yield name, column, value_of and partial(value_of, use=uses.of(column))
 
 
 def first_states(

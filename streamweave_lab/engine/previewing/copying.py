@@ -15,6 +15,7 @@ from functools import partial
 from math import inf
 from typing import Any, Literal, NamedTuple
 
+from streamweave_lab.engine.behind_hangs import start_in_background
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
@@ -39,8 +40,6 @@ _MOST_ENTRIES = 2_000_000
 """A batch with more values is not copied, because that would hold up the loop for too long."""
 _POLL_SECONDS = 0.02
 _PLACE_IN_STREAM = ("kind", "frontier", "promised", "newest", "idle", "inputs", "finished")
-_BARRIERS: set[asyncio.Task[None]] = set()
-"""A barrier cannot be called back, so its task may outlive the preview. The loop holds its tasks only weakly."""
 
 
 class Event(NamedTuple):
@@ -98,9 +97,7 @@ class Copy:
         if why := self._why_stuck() or await self._why_too_large():
             self.ended_early = why
             return
-        barrier = asyncio.create_task(self._pass_barrier())
-        _BARRIERS.add(barrier)
-        barrier.add_done_callback(_BARRIERS.discard)
+        barrier = start_in_background(self._pass_barrier())  # it cannot be called back, so it may outlive the preview
         try:
             while not (why := self._why_stuck()) and clock.now() < deadline:
                 if self._has_failed or (barrier.done() and not self._wants_items):
@@ -120,7 +117,7 @@ class Copy:
         elif not self.has_state:
             core = self._run.core
             slow = some_of(busy_nodes([core.runners[index] for index in sorted(core.missing)])) or "a checkpoint"
-            too_slow = f"its barrier was still waiting for {slow} after {duration(seconds)}; give it a longer timeout="
+            too_slow = f"its barrier was still waiting for {slow} after {duration(seconds)}; a longer timeout= may help"
             self.ended_early = why_stuck or too_slow
         elif not self.ended_early and self.items < self._most_items:
             quiet = f"no more items came in {duration(seconds)}"
@@ -132,7 +129,7 @@ class Copy:
         if (state := run.lifecycle.state) is State.PAUSED:
             return "the run is paused; resume it, then ask again"
         if run.core.halted or (state is not State.RUNNING and not self._watchers):
-            return f"the run is {state.value}" if state is not State.RUNNING else "the run has failed"
+            return "the run has failed" if state in (State.RUNNING, State.FAILED) else f"the run is {state.value}"
         return hangs[0].sentence if (hangs := run.hangs()) else ""
 
     async def _why_too_large(self) -> str:

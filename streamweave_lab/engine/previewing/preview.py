@@ -8,10 +8,11 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Callable, Iterator, Mapping
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from contextlib import suppress
 from copy import copy as shallow_copy
 from functools import partial
+from math import inf
 from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -23,12 +24,14 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.previewing.answer import SHOWN_ROWS, Preview, RowText, RowTexts, SinkPreview
 from streamweave_lab.engine.previewing.change import Change, Version, change_of, first_states
 from streamweave_lab.engine.previewing.copying import Copy
-from streamweave_lab.engine.previewing.differences import changes_each_item, compare, differing_nodes
+from streamweave_lab.engine.previewing.differences import Sent, changes_each_item, compare, differing_nodes
 from streamweave_lab.engine.previewing.trial import Side, Trial, stops_of
+from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.engine.tracing.copies import is_sink
 from streamweave_lab.graph.facts import facts_of, has_own_code
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.redaction import show_item
+from streamweave_lab.platforms import refuse_in_browser
 from streamweave_lab.showing import duration, how_many, printable_line, some_of
 from streamweave_lab.threads import in_thread
 
@@ -36,6 +39,9 @@ _LEAST_SECONDS = 1.0
 """The versions get at least so long, however short the timeout is."""
 _SHARE_FOR_ITEMS = 0.6
 """They get items for this share of their time. The rest is for the last items, and for closing windows."""
+_GRACE_SECONDS = 0.5
+"""A trial that was called off gets so long to end by itself, and to close its nodes."""
+_POLL_SECONDS = 0.002
 _LONGEST_ROW = 200
 _WHICH = ("without the change", "with the change")
 
@@ -48,14 +54,15 @@ async def preview(
     run: Execution, given: Mapping[str, Any] | Config | Graph, items: int, seconds: float, *, calls: bool
 ) -> Preview:
     """Do what `LocalRun.preview` says, on the run's loop."""
+    if calls:
+        refuse_in_browser("a preview with calls=True", "threads", "leave calls= out")
     began = run.core.clock.now()
     change = change_of(Version(run.graph, run.config), given, code_at_the_start(run.core))
     versions = change.old, change.new
     stops = [stops_of(version.graph, calls=calls) for version in versions]
     needless = stops[0].keys() & stops[1].keys()
-    copy = Copy(
-        run, items, [each.name for each in run.graph if each.inputs and not is_sink(each) and each.name not in needless]
-    )
+    steps = [each.name for each in run.graph if each.inputs and not is_sink(each) and each.name not in needless]
+    copy = Copy(run, items, steps)
     await copy.take(seconds / 2)
     old, new = (Side(version, each, run.graph) for version, each in zip(versions, stops, strict=True))
     report = _Report(run, change, copy, (old, new))
@@ -64,7 +71,9 @@ async def preview(
     left = max(_LEAST_SECONDS, seconds - (run.core.clock.now() - began))
     trial = Trial((old, new), copy.tape, copy.began_at, SYSTEM_CLOCK.now() + _SHARE_FOR_ITEMS * left)
     await _try(trial, lambda: trial.run(first_states(change, copy.snapshots, copy.notes)), left, report)
-    return await asyncio.wrap_future(in_thread(partial(report.of, trial), "streamweave preview"))
+    answer = in_thread(partial(report.of, trial), "streamweave preview")
+    await _is_done_within(answer, inf)
+    return answer.result()
 
 
 async def _try(trial: Trial, work: Callable[[], None], seconds: float, report: _Report) -> None:
@@ -79,20 +88,32 @@ async def _try(trial: Trial, work: Callable[[], None], seconds: float, report: _
             with lock:  # the id of a thread that has ended may be given to another
                 working.clear()
 
-    outcome: Future[None] = in_thread(work_here, "streamweave preview")
-    answer = asyncio.wrap_future(outcome)
+    def interrupt_if_stuck() -> None:
+        wait([outcome], _GRACE_SECONDS)
+        with lock:
+            for thread in working:
+                _interrupt(thread)
+
+    outcome = in_thread(work_here, "streamweave preview")
     try:
-        await asyncio.wait([answer], timeout=seconds)
-    finally:
-        answer.cancel()
-        if is_late := not outcome.done():
+        if await _is_done_within(outcome, seconds):
+            outcome.result()
+        else:
             report.note_time_limit(seconds)
+    finally:
+        if not outcome.done():
             trial.is_called_off = True
-            with lock:
-                for thread in working:
-                    _interrupt(thread)
-    if not is_late:
-        outcome.result()
+            in_thread(interrupt_if_stuck, "streamweave preview")
+
+
+async def _is_done_within(outcome: Future[Any], seconds: float) -> bool:
+    """Wait for a thread, for at most so many real seconds."""
+    deadline, is_virtual = SYSTEM_CLOCK.now() + seconds, isinstance(asyncio.get_running_loop(), VirtualLoop)
+    while not outcome.done() and SYSTEM_CLOCK.now() < deadline:
+        if is_virtual:  # else hours of the run would pass meanwhile
+            wait([outcome], _POLL_SECONDS)
+        await asyncio.sleep(_POLL_SECONDS)
+    return outcome.done()
 
 
 def _interrupt(thread: int) -> None:
@@ -122,7 +143,7 @@ class _Report:
             if busy := next(at_work, None):
                 self._time_limit += f", while {busy.node.name} was at work {which}"
                 break
-        self._time_limit += "; give the preview fewer items= or a longer timeout="
+        self._time_limit += "; fewer items= or a longer timeout= may help"
 
     def without_trial(self) -> Preview:
         """Return the answer for a run whose state could not be copied."""
@@ -133,7 +154,7 @@ class _Report:
     def of(self, trial: Trial) -> Preview:
         """Compare the two versions."""
         old, new = self._sides
-        sent = [(side.graph, side.digests.copy()) for side in self._sides]
+        sent: list[Sent] = [(side.graph, side.digests.copy()) for side in self._sides]
         sinks = {name: self._sink(name, sent) for name in {**old.rows, **new.rows}}
         problems = [self._time_limit] if self._time_limit else [*self._problems()]
         slow = f"time was short after {how_many(trial.items, 'item')}; a longer timeout= allows more"
@@ -143,9 +164,11 @@ class _Report:
         if not differing and any(sink.stopped_before for sink in sinks.values()):
             verdict = "no difference as far as the preview goes"
         summary = f"On the next {how_many(trial.items, 'item')}: {verdict}."
-        if why:
+        if why and not (trial.items or differing or problems):
+            summary = f"No item was tried, because {why}."
+        elif why:
             summary += f" {'The rows are incomplete' if problems else 'It ended early'}, because {why}."
-        first = [name for name in differing_nodes(sent[0], sent[1]) if name not in old.stops and name not in new.stops]
+        first = [name for name in self._differing(sent) if name not in old.stops and name not in new.stops]
         return self._preview(
             summary,
             items=trial.items,
@@ -162,11 +185,17 @@ class _Report:
     def _line(self, text: str) -> str:
         return printable_line(self._texts.secrets.hide(text))
 
-    def _sink(self, name: str, sent: list[Any]) -> SinkPreview:
+    def _differing(self, sent: list[Sent], sink: str | None = None) -> list[str]:
+        """Return the nodes that differ, upstream first. A version that has failed has sent less from all its nodes."""
+        failed = [side.failure.node for side in self._sides if side.failure is not None]
+        return failed or differing_nodes(sent[0], sent[1], sink)
+
+    def _sink(self, name: str, sent: list[Sent]) -> SinkPreview:
         old, new = self._sides
-        if stop := next((side.stops[name] for side in self._sides if side.stops.get(name, name) != name), None):
-            return SinkPreview(name, stopped_before=stop)
-        first = next(iter(differing_nodes(sent[0], sent[1], name)), name)
+        stop = next((side.stops[name] for side in self._sides if side.stops.get(name, name) != name), None)
+        if name in old.rows and name in new.rows and old.silent_inputs(name) != new.silent_inputs(name):
+            return SinkPreview(name, stopped_before=stop)  # rows would seem to be removed or added
+        first = next(iter(self._differing(sent, name)), name)
         node = (new if name in new.rows else old).graph[name]
         by_position = changes_each_item((old.graph, new.graph), first)
         before, after = (list(side.rows.get(name, ())) for side in self._sides)
@@ -179,7 +208,7 @@ class _Report:
             for kind, each in items.items()
         }
         differs = items["added"] or items["removed"] or items["changed_to"]
-        return SinkPreview(name, rows, first if differs else None).with_items(items)
+        return SinkPreview(name, rows, first if differs else None, stop).with_items(items)
 
     def _problems(self) -> Iterator[str]:
         for side, which in zip(self._sides, _WHICH, strict=True):

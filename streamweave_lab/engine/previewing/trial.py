@@ -26,7 +26,7 @@ from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.core.watchers.state_size import state_bytes_of
 from streamweave_lab.engine.event_loop import Scheduler
 from streamweave_lab.engine.previewing import copying
-from streamweave_lab.engine.previewing.change import Version
+from streamweave_lab.engine.previewing.change import Convert, Version
 from streamweave_lab.engine.previewing.copying import Event, copy_of_items
 from streamweave_lab.engine.previewing.differences import digest_of
 from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners
@@ -84,12 +84,12 @@ class _FeedRunner(SourceRunner):
     def _seek_after_restart(self, kept: NodeSnapshot | None) -> None:
         pass
 
-    def play(self, event: Event, *, has_same_times: bool) -> None:
+    def play(self, event: Event, conversions: Mapping[str, Convert], *, has_same_times: bool) -> None:
         """Do what the run's source has done. Its event times are of no use if this version reads other ones."""
         match event.kind:
             case "items":
                 self.watermarker.time_cap = event.time if has_same_times else inf
-                self.deliver(copy_of_items(event.items))
+                self.deliver([_converted(item, conversions) for item in copy_of_items(event.items)])
             case "refused":
                 for failure in copy_of_items(event.items):
                     self.reject(failure.item, failure.error, failure.time)
@@ -102,6 +102,13 @@ class _FeedRunner(SourceRunner):
                 self._be_waited_for()
             case "end":
                 self.inject(self.core.end_of_input())
+
+
+def _converted(item: Any, conversions: Mapping[str, Convert]) -> Any:
+    for column, convert in conversions.items():
+        if isinstance(item, dict) and isinstance(text := item.get(column), str):
+            item[column] = convert(text)
+    return item
 
 
 class _TrialCore(Core):
@@ -144,6 +151,7 @@ class Side:
 
     def __init__(self, version: Version, stops: Mapping[str, str], read_by: Graph) -> None:
         self.graph, self._config, self.stops = version.graph, version.config, stops
+        self._conversions = version.conversions
         self.rows: dict[str, list[Any]] = {
             node.name: [] for node in self.graph if node.inputs and (is_sink(node) or stops.get(node.name) == node.name)
         }
@@ -165,6 +173,11 @@ class Side:
         if isinstance(node, Source):
             return replay_for(node, ())
         return sink_stand_in(node) if node.name in self.rows or node.name in self.stops else throwaway_copy(node)
+
+    def silent_inputs(self, sink: str) -> set[str]:
+        """Return the ports that lead to a sink, but send nothing because the preview stops before their nodes."""
+        ports = (edge.source for edge in self.graph.edges if edge.target.node.name == sink)
+        return {repr(port) for port in ports if port.node.name in self.stops}
 
     def open(self, host: Scheduler, snapshots: Mapping[str, NodeSnapshot], home: asyncio.AbstractEventLoop) -> None:
         """Open and restore the nodes. `home` is the run's loop. Raises: StateError, ConfigError."""
@@ -204,7 +217,11 @@ class Side:
         if isinstance(feed, _FeedRunner) and not feed.finished and not self.core.halted:
             with self.core.between_turns():
                 try:
-                    feed.play(event, has_same_times=self._has_same_times[event.source])
+                    feed.play(
+                        event,
+                        self._conversions.get(event.source, {}),
+                        has_same_times=self._has_same_times[event.source],
+                    )
                 except NodeFailed as failed:
                     self.core.fail(event.source, failed.failure.error, failed.failure.item)
 
