@@ -20,9 +20,12 @@ from typing import Annotated, Any, Literal, NotRequired, Union, get_args, get_or
 from pydantic import BaseModel
 from typing_extensions import is_typeddict
 
+from streamweave_lab.engine.previewing.answer import Preview
 from streamweave_lab.engine.questions.code import NodeCode
+from streamweave_lab.engine.questions.going_back import GoingBack, Places
 from streamweave_lab.jupyter import messages
 from streamweave_lab.jupyter.lab import runs
+from streamweave_lab.operators.dead_letters.groups import Letters
 from streamweave_lab.status.data.hot_keys import HotKeys
 from streamweave_lab.status.lateness.answer import Lateness
 from streamweave_lab.status.node_contents import NodeContents
@@ -39,7 +42,18 @@ FILES: dict[str, tuple[type, ...]] = {
         messages.Timeline,
         messages.Visit,
     ),
-    "frontend/src/console/run/generated_answers.ts": (HotKeys, LatencyStep, Lateness, NodeCode, NodeContents, Profile),
+    "frontend/src/console/run/generated_answers.ts": (
+        HotKeys,
+        LatencyStep,
+        Lateness,
+        NodeCode,
+        NodeContents,
+        Profile,
+        Letters,
+        Places,
+        GoingBack,
+        Preview,
+    ),
     "frontend/lab/src/generated.ts": (runs.Row,),
 }
 """By file: the classes that it declares, together with all that they refer to."""

@@ -42,6 +42,7 @@ from streamweave_lab.jupyter.panels.advice import Adviser
 from streamweave_lab.jupyter.panels.drawer import DrawerService
 from streamweave_lab.jupyter.panels.ended_incidents import EndedIncidents
 from streamweave_lab.jupyter.panels.questions import QuestionService
+from streamweave_lab.jupyter.panels.repairs import Repairs
 from streamweave_lab.jupyter.panels.settings import Settings
 from streamweave_lab.jupyter.panels.timeline import TimelineService
 from streamweave_lab.jupyter.report.service import Reports
@@ -154,7 +155,9 @@ class Console(BaseWidget):
         self._services = [make(run, self._loop, self._send_to_pages) for make in _SERVICES]
         self._services += [make(run, self._loop, self._send_to_pages, self._feed) for make in _SERVICES_WITH_FEED]
         self._timeline = TimelineService(run, self._loop, self._send_to_pages, self.status)
-        self._services.append(self._timeline)
+        # A run on one loop announces its successor by itself.
+        went_back = (lambda _: None) if isinstance(run, LocalRun) else self._on_successor
+        self._services += [self._timeline, Repairs(run, self._loop, self._send_to_pages, went_back)]
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, Any], dict[str, Any]]:
         data: dict[str, Any] = {"text/plain": repr(self), "text/html": static_view(self.status(), self._feed.failure)}
@@ -302,11 +305,11 @@ class Console(BaseWidget):
             RUNS_WITH_CONSOLES.add(run)
             self._switch_to(run)
 
-    def _on_successor(self, run: LocalRun) -> None:
+    def _on_successor(self, run: Run) -> None:
         """Schedule `_show_successor`. Called on the loop of the new run."""
         soon_on(self._loop, self._show_successor, run)
 
-    def _show_successor(self, run: LocalRun) -> None:
+    def _show_successor(self, run: Run) -> None:
         """Leave the past and the followers to a successor's console. Switch to that run too, if this one is shown."""
         if self._loop is None or not self._is_followed:
             return
@@ -314,7 +317,7 @@ class Console(BaseWidget):
             self._loop.call_later(_SETTLE_POLL_SECONDS, self._show_successor, run)
             return
         _RUNS_BEFORE[run] = self._feed.runs(), self._feed.incidents
-        before, archive = self._timeline.archive(), run._archive()
+        before, archive = self._timeline.archive(), internals_of(run)._archive()
         if isinstance(before, RunArchive) and isinstance(archive, RunArchive):
             archive.in_memory.follow(before.in_memory)
         self.followers.move_to(run)

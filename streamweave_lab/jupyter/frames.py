@@ -29,7 +29,8 @@ from streamweave_lab.status.diagnosis.conditions import disorder_at, mixed_by_sh
 from streamweave_lab.status.diagnosis.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
 from streamweave_lab.status.document import ROUTINE_EVENTS, ConfigStatus, EventStatus, NodeStatus, Status, WorkAhead
 from streamweave_lab.status.ending import ENDED, ending
-from streamweave_lab.status.findings import change_of, enough_seconds
+from streamweave_lab.status.findings import action_of, change_of, enough_seconds
+from streamweave_lab.status.incidents.hangs import hanging_nodes
 from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.losses import total_of
 from streamweave_lab.status.progress import progress_of
@@ -75,6 +76,8 @@ def _graph_node(node: NodeStatus) -> messages.GraphNode:
         entry["has_keys"] = True
     if "checks rules" in node.traits:
         entry["has_rules"] = True
+    if "keeps dead letters" in node.traits:
+        entry["keeps_letters"] = True
     if node.part:
         entry["part"] = list(node.part)
     return entry
@@ -172,6 +175,10 @@ def summary_message(summary: Summary) -> messages.Facts:
             for each in disorder_at(node, counts["out_of_order"], summary.traits[node])
         ],
         "incidents": open_rows(status),
+        "hangs": [
+            {"node": node, "has_error_edge": each.has_error_edge, "is_in_threads": each.is_in_threads}
+            for node, each in hanging_nodes(status).items()
+        ],
         "units": {name: unit for name, each in summary.signals.items() if (unit := each["state_unit"])},
         "lookups": sorted(name for name, counts in summary.counts.items() if counts["unmatched"] is not None),
         "started": status.started_at,
@@ -294,6 +301,8 @@ def events(newest_first: Iterable[EventStatus]) -> list[messages.RunEvent]:
             entries[entry_key]["kind"] = kind
         if (change := change_of(e)) is not None:
             entries[entry_key]["change"] = change
+        if action := action_of(e):
+            entries[entry_key]["action"] = action
     return list(entries.values())
 
 
@@ -301,7 +310,7 @@ def _kind_of(event: EventStatus) -> str | None:
     """Return what the repetitions of an event have in common; None if each such event tells a story of its own."""
     if event.event in ROUTINE_EVENTS:
         return f"{event.event} {event.node}"
-    if event.node is None or event.event.startswith(("incident.", "finding.")):
+    if event.node is None or action_of(event) or event.event.startswith(("incident.", "finding.")):
         return None
     return f"{event.event} {event.node} {event.code} {event.subject} {event.error or event.message}"
 

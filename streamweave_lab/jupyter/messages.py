@@ -48,6 +48,8 @@ class GraphNode(TypedDict):
     has_keys: NotRequired[bool]
     has_rules: NotRequired[bool]
     """Whether it is an Expect."""
+    keeps_letters: NotRequired[bool]
+    """Whether it is a DeadLetters."""
     part: NotRequired[list[str]]
     """The parts that it belongs to, the outermost first."""
 
@@ -113,6 +115,15 @@ class Incident(Finding):
     """The edit before it, with which `sentence` ends."""
     muted: Mute | None
     runbook: str
+
+
+class Hang(TypedDict):
+    """A node with a call that hangs."""
+
+    node: str
+    has_error_edge: bool
+    """Without one, its calls cannot be set aside."""
+    is_in_threads: bool
 
 
 class End(TypedDict):
@@ -234,6 +245,7 @@ class Facts(TypedDict):
     """A sentence for each node with timers that has taken items out of order."""
     incidents: list[Incident]
     """The open ones, worst first."""
+    hangs: list[Hang]
     units: dict[str, str]
     """By node: what its state counts, such as "key"."""
     lookups: list[str]
@@ -277,6 +289,8 @@ class RunEvent(TypedDict):
     """Events of one kind are repetitions of each other, and become one entry."""
     change: NotRequired[str]
     """Of a change of the configuration or the code: what has changed."""
+    action: NotRequired[str]
+    """Of a repair, which is no edit: a word for it, such as "reprocess"."""
 
 
 class Config(TypedDict):

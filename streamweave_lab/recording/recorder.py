@@ -31,7 +31,7 @@ from streamweave_lab.recording.thinning import thin_by_half
 from streamweave_lab.recording.writer import Writer
 from streamweave_lab.status.document import ROUTINE_EVENTS, EventStatus, Status
 from streamweave_lab.status.ending import run_end_of
-from streamweave_lab.status.findings import change_of
+from streamweave_lab.status.findings import is_by_hand
 from streamweave_lab.status.incidents.memory import Memory
 from streamweave_lab.status.run_end import RunEnd
 from streamweave_lab.status.signals.figures import CheckpointRecord
@@ -241,12 +241,12 @@ class Recorder:
             self._write(replace(heartbeat, silent_seconds=next_within))
 
     def _pins(self, status: Status, events: list[EventStatus]) -> list[Entry]:
-        """Pin each edit, and this moment if it is the first after an edit or shows an incident in a new form."""
+        """Pin each edit or repair, and this moment if it is the first after one or shows an incident in a new form."""
         before, self._recorded_incidents = (
             self._recorded_incidents,
             {(each.id, each.cause, each.node, each.severity) for each in status.incidents},
         )
-        times = [event.at for event in events if change_of(event) is not None]
+        times = [event.at for event in events if is_by_hand(event)]
         if times or self._recorded_incidents - before:
             times.append(status.taken_at)
         return [Entry(PIN, at, b"") for at in times]

@@ -12,7 +12,7 @@ from streamweave_lab.recording.past import PastRun
 from streamweave_lab.recording.points import Point, merged
 from streamweave_lab.recording.reading import Record, RecordedRun
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.status.findings import change_of
+from streamweave_lab.status.findings import is_by_hand
 from streamweave_lab.status.older import completed
 from streamweave_lab.status.run_end import RunEnd
 
@@ -31,7 +31,7 @@ class Timeline:
 
     points: tuple[Point, ...] = ()
     edits: tuple[Annotated[EventStatus, AfterValidator(completed)], ...] = ()
-    """The events that have changed settings or code."""
+    """The events that have changed settings or code, and those of repairs."""
     runs: tuple[Annotated[RunEnd, AfterValidator(completed)], ...] = ()
 
 
@@ -47,7 +47,7 @@ def timeline_of(record: Record) -> Timeline:
     for run in runs:
         recent = (each for each in run._points() if each.at > since)
         points += merged(recent, lambda point: next(width for age, width in _WIDTHS if now - point.at <= age))
-    edits = [each for run in runs for each in run.events if each.at > since and change_of(each) is not None]
+    edits = [each for run in runs for each in run.events if each.at > since and is_by_hand(each)]
     return Timeline(tuple(points), tuple(edits[-_MOST_EDITS:]), tuple(run.end for run in runs))
 
 

@@ -25,6 +25,7 @@ EDITED = "edited since the start"
 """The label of a node whose code was defined again."""
 
 _ROOT_WORDS = {"slow node": "bottleneck", "silent source": "silent"}
+_ACTIONS = {"letters.reprocessed": "reprocess", "letters.discarded": "discard", "call.set_aside": "set aside"}
 _RESERVE = 1.5
 """A time limit that is offered is so many times the estimate, because speeds vary."""
 
@@ -92,6 +93,16 @@ def change_of(event: EventStatus) -> str | None:
         return "new code"
     changes = event.subject or ""
     return {"config.applied": changes, "config.rolled_back": f"rollback, {changes}"}.get(event.event)
+
+
+def action_of(event: EventStatus) -> str | None:
+    """Return a word for a repair that somebody has made; None for other events. No incident is blamed on one."""
+    return _ACTIONS.get(event.event)
+
+
+def is_by_hand(event: EventStatus) -> bool:
+    """Return whether an event is an edit or a repair. History lists those, so the record keeps them."""
+    return change_of(event) is not None or action_of(event) is not None
 
 
 def slots_text(node: NodeStatus) -> str:

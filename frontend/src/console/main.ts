@@ -16,6 +16,7 @@ import { h, type Part } from "./parts/dom.js";
 import type { Selection } from "./parts/selection.js";
 import { tabs } from "./parts/tabs.js";
 import { Choice, type Page, showView } from "./parts/view.js";
+import { waitingLine } from "./repair/waiting.js";
 import { alarms } from "./run/findings.js";
 import { Link, type Model } from "./run/link.js";
 import { settingsPanel } from "./settings/panel.js";
@@ -39,6 +40,7 @@ function page(link: Link, selection: Selection, redraw: () => void): Page {
   const runs = runsNotice(link, selection);
   const figures = tiles(store, selection);
   const found = incidentList(link, selection, (place) => goTo(place));
+  const letters = waitingLine(store, selection);
   const advice = adviceList(link, selection);
   const modes = modeSwitch(selection);
   const drawer = drawerPanel(link, store, selection);
@@ -70,14 +72,37 @@ function page(link: Link, selection: Selection, redraw: () => void): Page {
   const root = h(
     "div",
     { class: "sw-console", role: "region", tabindex: -1, "aria-label": `console of run ${store.topology.graph}` },
-    h("div", { class: "sw-strip" }, head.element, figures.element, timeline.element, found.element, advice.element),
+    h(
+      "div",
+      { class: "sw-strip" },
+      head.element,
+      figures.element,
+      timeline.element,
+      found.element,
+      letters.element,
+      advice.element,
+    ),
     news.element,
     failure.element,
     runs.element,
     controls.place,
     h("div", { class: "sw-stage" }, below.element, drawer.element),
   );
-  const parts: Part[] = [found, modes, below, drawer, head, controls, news, failure, runs, figures, advice, timeline]; // those that measure the page come first
+  const parts: Part[] = [
+    found,
+    modes,
+    below,
+    drawer,
+    head,
+    controls,
+    news,
+    failure,
+    runs,
+    figures,
+    letters,
+    advice,
+    timeline,
+  ]; // those that measure the page come first
   return { root, parts };
 }
 

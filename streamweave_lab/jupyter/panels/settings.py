@@ -1,4 +1,4 @@
-"""The kernel's side of the console's tab Settings: send the form, apply changes, and restore earlier versions.
+"""The kernel's side of the console's tab Settings: send the form, preview and apply changes, and restore versions.
 
 Each change of a run's configuration is a numbered *version* in its history. After a change, the run is watched for
 `verify` seconds, and rolled back if it does worse. The console calls `handle` with the requests named in `verbs`,
@@ -18,7 +18,10 @@ from streamweave_lab.config.form import Form, problems_by_field, read_entries
 from streamweave_lab.config.history import History, Version
 from streamweave_lab.config.tuning import node_and_argument
 from streamweave_lab.config.tuning_form import argument_text
+from streamweave_lab.engine.events.item_cells import ItemCell
+from streamweave_lab.engine.previewing.answer import Preview
 from streamweave_lab.engine.protocol import Run
+from streamweave_lab.engine.questions.base import adapter
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.jupyter.panels.answering import Result, answer_in_thread
@@ -33,7 +36,7 @@ _MAX_VERIFY_SECONDS = 600
 class Settings:
     """Answers the requests of the tab Settings. It does nothing until a page has opened that tab."""
 
-    verbs = frozenset({"settings", "settings-apply", "settings-restore"})
+    verbs = frozenset({"settings", "settings-preview", "settings-apply", "settings-restore"})
 
     def __init__(self, run: Run, loop: asyncio.AbstractEventLoop | None, send: Callable[..., None]) -> None:
         self._run: Run | None = run
@@ -90,10 +93,13 @@ class Settings:
         return {"form": asdict(read.form) | more}, []  # no binary buffers
 
     async def _carry_out(self, run: Any, message: dict[str, Any]) -> dict[str, Any]:
-        """Make the requested change, and return its outcome or what is wrong with its values."""
+        """Make or preview the requested change, and return its outcome or what is wrong with its values."""
         form = Form()
         try:
             form = (await asyncio.to_thread(self._reader.read)).form
+            if message["do"] == "settings-preview":
+                preview = await run.preview(read_entries(form, message["entered"]), calls=message.get("calls") is True)
+                return {"stage": "done", "preview": _preview_entry(preview)}
             return _outcome(form, await _change(run, form, message))
         except ConfigError as error:
             return {"stage": "refused", "problems": problems_by_field(form, error._with_fields)}
@@ -130,6 +136,15 @@ def _outcome(form: Form, report: Reloaded) -> dict[str, Any]:
         "problems": {"": list(report.refused)},
         "notes": list(report.notes),
     }
+
+
+def _preview_entry(preview: Preview) -> Any:
+    """Return a preview for the page, which reads the fields of a cell by name."""
+    entry = adapter(Preview).dump_python(preview, mode="json")
+    for rows in (rows for sink in entry["sinks"].values() for rows in sink["rows"].values()):
+        for row in rows["first"]:
+            row["cells"] = [ItemCell(*cell)._asdict() for cell in row["cells"]]
+    return entry
 
 
 def _undo_target(versions: tuple[Version, ...], number: int) -> int | None:

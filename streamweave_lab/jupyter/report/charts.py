@@ -23,7 +23,7 @@ from streamweave_lab.jupyter.report.markup import Html, note, tag
 from streamweave_lab.jupyter.report.series import Series, joined, series_of, smoothed, window_for
 from streamweave_lab.showing import cut_to, duration
 from streamweave_lab.status.document import EventStatus, Status, item_count
-from streamweave_lab.status.findings import change_of
+from streamweave_lab.status.findings import action_of, change_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -53,7 +53,7 @@ def charts(
     runs = [*(series_of(run.last, tuple(run.history)) for run in earlier), series_of(status, frames)]
     series, window = joined(runs), window_for(runs)
     changes = {each.started_at: "restart" for each in (*(run.last for run in earlier), status) if each.started_at}
-    changes |= {edit.at: change_of(edit) or "" for edit in edits}
+    changes |= {edit.at: change_of(edit) or action_of(edit) or "" for edit in edits}
     over_time = (
         list(_over_time(series, dict(sorted(changes.items())), incidents, window)) if len(series.times) > 1 else []
     )

@@ -25,7 +25,7 @@ from streamweave_lab.jupyter.panels.settings_reader import Reading, reader_of
 from streamweave_lab.jupyter.report import sections, signals
 from streamweave_lab.jupyter.report.markup import Html, note, tag
 from streamweave_lab.status.document import EventStatus, Status
-from streamweave_lab.status.findings import change_of
+from streamweave_lab.status.findings import is_by_hand
 from streamweave_lab.status.incidents.incident import IncidentStatus
 
 FEEDS: WeakKeyDictionary[Run, Feed] = WeakKeyDictionary()
@@ -51,7 +51,7 @@ def report_of(reading: Reading, feed: Feed | None = None) -> bytes:
     # The feed knows earlier runs without a store too. Of two entries on one incident, the later is the newer.
     incidents = [*{each.id: each for each in (*feed.incidents, *reading.incidents, *status.incidents)}.values()]
     events = (*reading.edits, *(event for run in earlier for event in run.last.events), *status.events)
-    edits = [*{event.at: event for event in events if change_of(event) is not None}.values()]
+    edits = [*{event.at: event for event in events if is_by_hand(event)}.values()]
     charts, scripts = _charts(status, tuple(detailed.history), earlier, incidents, edits)
     ends = [run.shown_end() for run in earlier]  # how each has ended
     parts: dict[str, Iterable[Html]] = {}

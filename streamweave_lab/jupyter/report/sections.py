@@ -17,7 +17,7 @@ from streamweave_lab.jupyter.static_view import marked_drawing
 from streamweave_lab.showing import duration, how_many, instant, raised_where
 from streamweave_lab.status.ending import dropped_at_end, ending
 from streamweave_lab.status.explain import QUESTIONS, explain
-from streamweave_lab.status.findings import alarming_roots, change_of
+from streamweave_lab.status.findings import action_of, alarming_roots, change_of
 from streamweave_lab.status.incidents.standing import incidents_of
 from streamweave_lab.status.incidents.texts import mute_text
 from streamweave_lab.status.losses import total_of
@@ -107,7 +107,7 @@ def history(incidents: Iterable[IncidentStatus], edits: Iterable[EventStatus]) -
         for each in incidents
         if each.ended is not None
     ]
-    rows += [(each.at, "", "edit", "", _edit_text(each), "", "") for each in edits]
+    rows += [(each.at, "", action_of(each) or "edit", "", _edit_text(each), "", "") for each in edits]
     if rows:
         head = ("Began", "Lasted", "Kind", "Root", "What", "Effects", "Runbook")
         newest_first = ((time_cell(at), *cells) for at, *cells in sorted(rows, reverse=True))
@@ -115,7 +115,7 @@ def history(incidents: Iterable[IncidentStatus], edits: Iterable[EventStatus]) -
 
 
 def _edit_text(edit: EventStatus) -> str:
-    what = edit.message if edit.event == "run.changed" else change_of(edit)
+    what = edit.message if edit.event == "run.changed" or action_of(edit) else change_of(edit)
     return f"{what}{f', by {edit.by}' if edit.by else ''}{f' ({edit.why})' if edit.why else ''}"
 
 

@@ -19,6 +19,8 @@ import { joined, linkWriter, type Words, type Writer } from "../parts/names.js";
 import type { Selection } from "../parts/selection.js";
 import { tabs } from "../parts/tabs.js";
 import { workOf } from "../parts/tones.js";
+import { lettersPart } from "../repair/letters.js";
+import { LETTERS, mayHaveLetters } from "../repair/waiting.js";
 import { errorSpeed, matchText, stateText } from "../run/figures.js";
 import { editOf, findingsAt } from "../run/findings.js";
 import type { Link } from "../run/link.js";
@@ -51,6 +53,7 @@ const MANY_ROWS = 50_000;
 
 export function drawerPanel(link: Link, store: Store, selection: Selection): Required<Part> {
   const subscription = new Subscription(link);
+  const letters = new Map<string, Part>();
   let shown = "";
   let seen = false;
   let { tab } = selection;
@@ -103,7 +106,7 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
         sheetOf(
           link,
           subjectOf(store.topology, current),
-          { want, redraw: update, shut, selection, reader: subscription.view },
+          { want, redraw: update, shut, selection, reader: subscription.view, letters },
           current.tab,
         );
       element.replaceChildren(sheet?.element ?? "");
@@ -131,6 +134,8 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
 }
 
 interface Controls {
+  /** The sections of dead letters, by node. They outlive a sheet, because a repair may end in the next run. */
+  letters: Map<string, Part>;
   want: Want;
   redraw(): void;
   shut(): void;
@@ -142,7 +147,7 @@ interface Controls {
 function sheetOf(
   link: Link,
   subject: Subject,
-  { want, redraw, shut, selection, reader }: Controls,
+  { want, redraw, shut, selection, reader, letters }: Controls,
   first?: string,
 ): Part {
   const { store } = link;
@@ -181,6 +186,13 @@ function sheetOf(
     applies: () => at(store, node.name).length > 0,
   });
   const hasRefused = () => subject.refusers.some((name) => refusedBy(store, name));
+  // The section stays when the last letter has gone, because it has the result of the repair.
+  const hasLetters = () => Boolean(node.keeps_letters) || letters.has(node.name) || mayHaveLetters(store, node.name);
+  const makeLetters = () => {
+    const part = letters.get(node.name) ?? lettersPart(link, node.name, write);
+    letters.set(node.name, part);
+    return part;
+  };
   const all = [
     tabOf("Items", [{ name: "Items", make: () => itemsPart(link, subject, want, redraw, takeSearch), isLive }]),
     tabOf("Data", [
@@ -191,6 +203,7 @@ function sheetOf(
       "Problems",
       [
         incidents("Incidents", "", openAt),
+        { name: LETTERS, make: makeLetters, applies: hasLetters, isLive },
         { name: "Refused", title: "Errors", make: () => refusedPart(store, subject, want, write), applies: hasRefused },
         { name: "Rules", make: () => rulesPart(node.name, want), applies: () => Boolean(node.has_rules), isLive },
         {
@@ -275,7 +288,7 @@ function sheetOf(
   // At its input, because nothing may come out.
   if (first === "Items" && watch) watch("");
   else if (first) open(first);
-  else if (hasTrouble || (subject.hasRefusals && hasRefused())) open("Problems");
+  else if (hasTrouble || (isNode && hasLetters()) || (subject.hasRefusals && hasRefused())) open("Problems");
   else if (hasSplits()) open("State");
   return { element, update, close };
 }

@@ -25,7 +25,7 @@ export function nodeSettings(link: Link, node: string, openTab: () => void): Req
   const side = review(editor, draw);
   const note = h("p", { class: "sw-drawer-note" }, "Asking the run…");
   const others = h("div");
-  const form = h("div", { class: "sw-settings", hidden: true }, fields.element, side.element);
+  const form = h("div", { class: "sw-settings", hidden: true }, fields.element, side.preview, side.element);
   const line = h("p", { class: "sw-drawer-values", hidden: true });
   const latest = h("p", { class: "sw-set-hint sw-set-latest" });
   side.element.prepend(latest);

@@ -4,13 +4,17 @@ import { h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js
 import { counted } from "../parts/format.js";
 import { joined, linkWriter, naming, type Words } from "../parts/names.js";
 import type { Selection } from "../parts/selection.js";
+import { goingBack } from "../repair/back.js";
+import { lettersButton } from "../repair/waiting.js";
 import { type Happening, happeningsOf } from "../run/happenings.js";
 import type { Link } from "../run/link.js";
 import type { Store } from "../run/store.js";
 
-const SIGNS = { incident: "!", edit: "▼", start: "▶", end: "■" };
+const SIGNS = { incident: "!", edit: "▼", action: "◆", savepoint: "⚑", start: "▶", end: "■" };
 
-export function happeningList({ store, travel }: Link, selection: Selection): Part {
+export function happeningList(link: Link, selection: Selection): Part {
+  const { store, travel } = link;
+  const back = goingBack(link);
   const write = linkWriter(store, selection);
   const element = h("ol", { class: "sw-happenings", "aria-label": "Incidents and edits" });
   let chosen = "";
@@ -19,11 +23,16 @@ export function happeningList({ store, travel }: Link, selection: Selection): Pa
     const time = h("button", { type: "button", "data-do": "visit", title: "Show the console as it was then" });
     const [label, sentence, facts] = [h("span"), h("span"), h("span", { class: "sw-soft" })];
     const onclick = ({ target }: MouseEvent) => {
-      if ((target as Element).closest(".sw-node-link") || !getSelection()?.isCollapsed) return;
+      if ((target as Element).closest(".sw-node-link, .sw-button") || !getSelection()?.isCollapsed) return;
       chosen = shown.key;
       travel.toHappening(shown);
     };
-    const row = h("li", { onclick }, time, label, h("p", {}, sentence, facts));
+    const [letters, way] = [lettersButton(store, selection), back.button()];
+    const row = h("li", { onclick }, time, label, h("p", {}, sentence, facts), letters.element, way.element);
+    const showButtons = () => {
+      letters.show(shown.incident);
+      way.show(shown.place);
+    };
     const show = (happening: Happening) => {
       shown = happening;
       const { kind, tone, key } = happening;
@@ -37,11 +46,11 @@ export function happeningList({ store, travel }: Link, selection: Selection): Pa
       write(facts, factsOf(store, happening));
       setVisible(facts, kind === "incident");
     };
-    return { row, show };
+    return { row, show, showButtons };
   };
   let rows = new Map<string, ReturnType<typeof makeRow>>();
   let drawn: unknown[] = [];
-  const update = () => {
+  const drawRows = () => {
     const all = happeningsOf(store);
     if (store.moment === null && !travel.isWaiting) chosen = "";
     if (drawn[0] === all && drawn[1] === chosen) return;
@@ -54,7 +63,12 @@ export function happeningList({ store, travel }: Link, selection: Selection): Pa
       if (element.children[i] !== row) element.insertBefore(row, element.children[i] ?? null);
     }
   };
-  return { element, update };
+  const update = () => {
+    back.update();
+    drawRows();
+    for (const { showButtons } of rows.values()) showButtons();
+  };
+  return { element: h("div", {}, back.element, element), update };
 }
 
 function factsOf(store: Store, { incident }: Happening): Words {

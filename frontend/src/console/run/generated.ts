@@ -94,6 +94,8 @@ export interface RunEvent {
   kind?: string;
   /** Of a change of the configuration or the code: what has changed. */
   change?: string;
+  /** Of a repair, which is no edit: a word for it, such as "reprocess". */
+  action?: string;
 }
 
 /** A run of the last week. */
@@ -151,6 +153,8 @@ export interface GraphNode {
   has_keys?: boolean;
   /** Whether it is an Expect. */
   has_rules?: boolean;
+  /** Whether it is a DeadLetters. */
+  keeps_letters?: boolean;
   /** The parts that it belongs to, the outermost first. */
   part?: string[];
 }
@@ -286,6 +290,7 @@ export interface Facts {
   disorder: string[];
   /** The open ones, worst first. */
   incidents: Incident[];
+  hangs: Hang[];
   /** By node: what its state counts, such as "key". */
   units: Record<string, string>;
   /** The nodes that match their items against a table. */
@@ -410,6 +415,14 @@ export interface Count {
   field: string;
   count: number;
   text: string;
+}
+
+/** A node with a call that hangs. */
+export interface Hang {
+  node: string;
+  /** Without one, its calls cannot be set aside. */
+  has_error_edge: boolean;
+  is_in_threads: boolean;
 }
 
 export interface Kept {

@@ -101,6 +101,57 @@ export interface Profile {
   summary: string;
 }
 
+/** What a DeadLetters node holds, in groups, the largest first. It prints as a table. */
+export interface Letters {
+  node: string;
+  /** All letters. Those of a shard that has ended are in no group; `run[node]` has them. */
+  count: number;
+  groups: LetterGroup[];
+}
+
+/** A sequence of the places to go back to, the newest first. */
+export interface Places {
+  places: Place[];
+}
+
+/** What going back to a place would do. Nothing has changed yet. */
+export interface GoingBack {
+  place: Place;
+  sources: Fate[];
+  sinks: Fate[];
+  /** The settings and tuning that will be in force, as text, by dotted name. */
+  settings: Record<string, string>;
+  /** How they differ from the present ones, such as "minimum: 40 → 5". */
+  changes: string[];
+  /** What else the user should know. */
+  notes: string[];
+  /** Why the run cannot go back there; nothing if it can. */
+  refused: string[];
+  /** Whether it is refused, and `allow_changed=True` would go back all the same. */
+  can_insist: boolean;
+  /** Of a service: the command line that goes back, once the service is stopped. Otherwise "". */
+  command: string;
+}
+
+/** What a change would do to the next items of a run. `preview["ledger"]` has the rows of that sink. */
+export interface Preview {
+  graph: string;
+  /** What was changed, such as "minimum: 10 → 40". */
+  changes: string[];
+  summary: string;
+  /** How many items both versions have got, from all sources together. */
+  items: number;
+  /** By name. A node before which the preview has stopped is among them, with the items that it would get. */
+  sinks: Record<string, SinkPreview>;
+  /** The first node that sends other items with the change; None if there is none. */
+  first_difference: string | null;
+  /** Why there are fewer items than were asked for, or why a version has not finished them; None if neither is so. */
+  ended_early: string | null;
+  /** Whether both versions have finished their items. If not, the rows are those that had arrived by then. */
+  complete: boolean;
+  notes: string[];
+}
+
 /** One of the commonest keys. */
 export interface HotKey {
   /** As Python writes it; "<not shown>" if the graph's `redact` hides it. */
@@ -191,6 +242,54 @@ export interface ProfileLine {
   share: number;
 }
 
+/** The dead letters that one node has refused with one class of error. */
+export interface LetterGroup {
+  node: string;
+  /** The name of the class, such as "ValueError". */
+  error: string;
+  count: number;
+  /** When the oldest of them was refused, in seconds of wall time. */
+  first: number;
+  last: number;
+  /** The error of the newest, as far as the graph's `redact` allows. */
+  message: string;
+  /** The newest item, in the same way. */
+  item: string;
+  /** How many would be late if they were reprocessed now. Only `run.dead_letters` counts these. */
+  late: number;
+}
+
+/** A state to which a run can go back. Times are seconds since 1970-01-01 UTC. */
+export interface Place {
+  name: string;
+  taken_at: number;
+  bytes: number;
+  /** The edit that came after it; None for a savepoint. */
+  edit: Edited | null;
+  /** None for a savepoint, which stays until it is deleted. */
+  kept_until: number | null;
+}
+
+/** What going back means for one source or sink. */
+export interface Fate {
+  node: string;
+  /** It begins with the node's name. */
+  sentence: string;
+  /** Of a source: how many items it has read since the place; None if that is not known. */
+  items: number | null;
+}
+
+/** What one sink would get: `before` without the change, and `after` with it. */
+export interface SinkPreview {
+  name: string;
+  /** By "before", "after", "added", "removed", "changed_from" and "changed_to". The last two are in the same order. */
+  rows: Record<string, RowTexts>;
+  /** The first node on the way to this sink that sends other items; None if the sink gets the same. */
+  first_difference: string | null;
+  /** The node, such as a Call, before which the preview stops on a way to this sink. The lists lack those rows. */
+  stopped_before: string | null;
+}
+
 /** A value of a key; in an open window, the value so far. */
 export interface KeyValue {
   value: string;
@@ -200,4 +299,36 @@ export interface KeyValue {
   items: number | null;
   /** How the value is computed, such as "15 / 3" for a mean. */
   basis: string;
+}
+
+/** An edit, as the run's history has it. */
+export interface Edited {
+  /** The name of the event that has reported it, such as "config.applied" or "run.changed". */
+  event: string;
+  /** The `at` of that event. */
+  at: number;
+  /** What was changed. */
+  summary: string;
+  /** The version of the configuration that it has brought; None for a start. */
+  version: number | null;
+}
+
+/** The first rows of one kind, and how many there are in all. */
+export interface RowTexts {
+  count: number;
+  first: RowText[];
+}
+
+/** An item as the graph's `redact` shows it, with secrets masked. */
+export interface RowText {
+  text: string;
+  /** Its fields, if it has any. */
+  cells: ItemCell[];
+}
+
+/** One field of an item, as text. */
+export interface ItemCell {
+  name: string;
+  text: string;
+  is_number: boolean;
 }

@@ -1,13 +1,14 @@
-// Incidents, edits and runs as one list, which History shows and the timeline and the charts mark.
+// Incidents, edits, repairs and runs as one list, which History shows and the timeline and the charts mark.
 
 import { about, capital, duration } from "../parts/format.js";
 import { sentenceOf } from "./findings.js";
+import type { Place } from "./generated_answers.js";
 import type { Incident, RunEvent, RunOnTimeline } from "./messages.js";
 import type { Store } from "./store.js";
 
 export interface Happening {
   key: string;
-  kind: "incident" | "edit" | "start" | "end";
+  kind: "incident" | "edit" | "action" | "savepoint" | "start" | "end";
   /** Wall times. Only an incident lasts; an open one until Infinity. */
   at: number;
   until: number;
@@ -20,14 +21,16 @@ export interface Happening {
   sentence: string;
   node: string | null;
   incident?: Incident;
+  /** To where the run can go back from here. */
+  place?: Place;
 }
 
 const known = new WeakMap<Store, { from: unknown[]; all: Happening[] }>();
 
 /** Newest first. It is the same list as long as nothing in it has changed. */
 export function happeningsOf(store: Store): Happening[] {
-  const { live, endedIncidents, liveEvents, earlier, edits, runs } = store;
-  const from = [live, endedIncidents, liveEvents, earlier, edits];
+  const { live, endedIncidents, liveEvents, earlier, edits, runs, places } = store;
+  const from = [live, endedIncidents, liveEvents, earlier, edits, places];
   const before = known.get(store);
   if (before?.from.every((each, i) => each === from[i])) return before.all;
   const events = [...edits, ...earlier.flatMap((run) => run.events), ...liveEvents];
@@ -37,10 +40,16 @@ export function happeningsOf(store: Store): Happening[] {
   const found = [
     ...incidents.map((each) => ofIncident(each, store)),
     ...events.filter(({ change }) => change !== undefined).map(ofEdit),
+    ...events.filter(({ action }) => action).map(ofAction),
     ...[...runs, ...earlier, store.recorded ?? latestRun(store)].flatMap(ofRun),
   ];
   // Of two with one key, the later is the newer word on the same thing.
-  const all = [...new Map(found.map((each) => [each.key, each])).values()].sort((a, b) => b.at - a.at);
+  const byKey = new Map<string, Happening>(found.map((each) => [each.key, each]));
+  for (const place of places) {
+    const own = ofPlace(place);
+    byKey.set(own.key, { ...(byKey.get(own.key) ?? own), place });
+  }
+  const all = [...byKey.values()].sort((a, b) => b.at - a.at);
   known.set(store, { from, all });
   return all;
 }
@@ -64,6 +73,17 @@ function ofEdit({ at, event, message, change = "", asked }: RunEvent): Happening
   const sentence = isCode ? capital(message) : change;
   const label = isCode ? "code" : "setting";
   return instant("edit", at, at, label, change, asked ? `${sentence}, ${asked}` : sentence);
+}
+
+function ofAction({ at, action = "", message, node, asked }: RunEvent): Happening {
+  const sentence = sentenceOf({ node, sentence: asked ? `${message}; asked ${asked}` : message });
+  return instant("action", at, at, action, action, sentence); // without a link: a node is often called "dead"
+}
+
+/** The row of a savepoint, or of an edit whose event the page does not have. */
+function ofPlace({ name, taken_at, edit }: Place): Happening {
+  if (edit) return instant("edit", edit.at, edit.at, "edit", "edit", edit.summary);
+  return instant("savepoint", taken_at, taken_at, "savepoint", "", `Savepoint ${name} was taken.`);
 }
 
 type Run = Omit<RunOnTimeline, "number"> & { number: number | null; word?: string };
@@ -100,6 +120,7 @@ function instant(kind: Happening["kind"], id: number, at: number, label: string,
 export function marksBetween(store: Store, from: number, to: number): Happening[] {
   const all = happeningsOf(store);
   const firstStart = all.findLast(({ kind }) => kind === "start");
-  const isMark = (each: Happening) => each !== firstStart && (each.kind !== "end" || each.tone !== "");
+  const isMark = (each: Happening) =>
+    each !== firstStart && each.kind !== "savepoint" && (each.kind !== "end" || each.tone !== "");
   return all.filter((each) => each.until >= from && each.at <= to && isMark(each)).reverse();
 }

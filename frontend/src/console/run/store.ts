@@ -6,6 +6,7 @@ import { isSidePort } from "../graph/layout/place.js";
 import { clock, dated } from "../parts/format.js";
 import { isAlarming, markOf } from "./findings.js";
 import { type Column, Decoder, type Port, portsOf, stateName } from "./frames.js";
+import type { Place } from "./generated_answers.js";
 import type {
   AdviceRow,
   Checkpoint,
@@ -86,6 +87,8 @@ export class Store {
   recordedPoints: Point[] = [];
   edits: RunEvent[] = [];
   runs: RunOnTimeline[] = [];
+  /** To where the run can go back. They are known only while History is open. */
+  places: Place[] = [];
   liveEvents: RunEvent[] = [];
   /** Set while a moment is shown that the kernel has read from the record. */
   visit: Visit | null = null;
@@ -303,6 +306,11 @@ export class Store {
     this.recordedPoints = pointsIn(timeline);
     this.edits = timeline.edits;
     this.runs = timeline.runs;
+    this.show();
+  }
+
+  takePlaces(places: Place[]): void {
+    this.places = places;
     this.show();
   }
 

@@ -1,5 +1,6 @@
 // The way of a change: from the draft to the kernel, through its barrier and verification, to the outcome.
 
+import type { Preview } from "../run/generated_answers.js";
 import { Draft, type Form, type Setting, type Value } from "./form.js";
 
 export interface Reply {
@@ -11,6 +12,7 @@ export interface Reply {
   verified?: number;
   problems?: Record<string, string[]>;
   notes?: string[];
+  preview?: Preview;
 }
 
 export type Ask = (verb: string, options: Record<string, unknown>, onReply: (reply: Reply) => void) => void;
@@ -19,6 +21,15 @@ export interface Outcome {
   title: string;
   lines: string[];
   trouble: boolean;
+}
+
+/** A preview. It is under way as long as it has neither an answer nor a refusal. */
+export interface Trial {
+  /** The values and the version that it is about. */
+  of: string;
+  calls: boolean;
+  preview?: Preview;
+  refusal?: string;
 }
 
 interface Pending {
@@ -34,6 +45,7 @@ export class Editor {
   pending: Pending | null = null;
   outcome: Outcome | null = null;
   unreadable = "";
+  private lastTrial: Trial | null = null;
   private asked = 0;
   private answered = 0;
 
@@ -44,6 +56,36 @@ export class Editor {
 
   get edited(): Setting[] {
     return this.form?.settings.filter((setting) => this.draft.differs(setting)) ?? [];
+  }
+
+  private get entered(): Record<string, Value> {
+    return Object.fromEntries(this.edited.map((each) => [each.name, this.draft.value(each)]));
+  }
+
+  private get subject(): string {
+    return JSON.stringify([this.form?.version, this.entered]);
+  }
+
+  /** The preview of exactly what is entered now. */
+  get trial(): Trial | null {
+    return this.lastTrial?.of === this.subject ? this.lastTrial : null;
+  }
+
+  get isPreviewing(): boolean {
+    return this.trial !== null && !this.trial.preview && this.trial.refusal === undefined;
+  }
+
+  preview(calls = false): void {
+    if (this.isPreviewing) return;
+    const begun = { of: this.subject, calls };
+    this.lastTrial = begun;
+    this.ask("settings-preview", { entered: this.entered, calls }, ({ stage, preview, reason, problems = {} }) => {
+      if (stage === "queued" || this.lastTrial !== begun) return;
+      const refusal = `No preview: ${reason ?? Object.values(problems).flat().join("; ")}`;
+      this.lastTrial = preview ? { ...begun, preview } : { ...begun, refusal };
+      this.changed();
+    });
+    this.changed();
   }
 
   refresh(then?: () => void): void {
@@ -63,7 +105,7 @@ export class Editor {
   }
 
   apply(why: string, verify: number, applied: () => void): void {
-    const entered = Object.fromEntries<Value>(this.edited.map((each) => [each.name, this.draft.value(each)]));
+    const { entered } = this;
     this.change("settings-apply", { entered, why }, verify, () => {
       this.draft.applied(entered);
       applied();

@@ -52,5 +52,5 @@ export function settingsPanel(link: Link, store: Store, selection: Selection): P
     side.tick();
     side.wait(store.live.waiting?.text);
   };
-  return { element: h("div", { class: "sw-settings" }, note, known, columns), update, close: run.close };
+  return { element: h("div", { class: "sw-settings" }, note, known, columns, side.preview), update, close: run.close };
 }

@@ -5,6 +5,7 @@ import { capital } from "../parts/format.js";
 import type { Editor } from "./editor.js";
 import { type Form, shown } from "./form.js";
 import { differenceLine, historyList } from "./history.js";
+import { previewPart } from "./preview.js";
 
 const VERIFY_SECONDS = [5, 15, 60, 0];
 
@@ -23,6 +24,9 @@ export function review(editor: Editor, changed: () => void) {
   };
   const apply = button("Apply", () => editor.apply(why.value, Number(verify.value), forget(why.value)));
   apply.classList.add("sw-primary");
+  const preview = button("Preview", () => editor.preview());
+  preview.title = "Show what the change would do to the next items. Nothing is written.";
+  const trial = previewPart(editor);
   const discard = button("Discard", () => {
     draft.clear();
     editor.outcome = null;
@@ -51,7 +55,7 @@ export function review(editor: Editor, changed: () => void) {
       h("label", { class: "sw-set-why" }, "Reason", why),
       h("label", { class: "sw-set-verify" }, "Verify", verify),
     ),
-    h("div", { class: "sw-set-inputs sw-set-buttons" }, apply, discard, undo),
+    h("div", { class: "sw-set-inputs sw-set-buttons" }, apply, preview, discard, undo),
     outcome,
     waits,
     progress,
@@ -85,6 +89,7 @@ export function review(editor: Editor, changed: () => void) {
     canRestore = !obstacle && !isApplying;
     const hasUnsentEdits = edited.length > 0 && !pending;
     enable(apply, hasUnsentEdits && !obstacle && !wrong.length);
+    enable(preview, hasUnsentEdits && !wrong.length && !editor.isPreviewing);
     enable(discard, hasUnsentEdits);
     enable(undo, canRestore && form.before !== null);
     undo.title = form.before === null ? "There is no earlier version." : `Restore the values of version ${form.before}`;
@@ -94,9 +99,10 @@ export function review(editor: Editor, changed: () => void) {
     setText(lines, verifying ? "It is rolled back if the run does worse." : last.lines.join("\n"));
     setAttribute(outcome, "data-trouble", last.trouble);
     history.show(form, !canRestore);
+    trial.show();
     tick();
   };
-  return { element, history: history.element, show, tick, wait };
+  return { element, history: history.element, preview: trial.element, show, tick, wait };
 }
 
 function button(name: string, press: () => void): HTMLElement {

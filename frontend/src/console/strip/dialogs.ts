@@ -1,141 +1,14 @@
 // What the buttons ask and answer. A dialog says what will be lost before anything happens.
 
-import "./dialogs.css";
-import { button, type Child, h, setAttribute, setText } from "../parts/dom.js";
+import { button, h, setAttribute, setText } from "../parts/dom.js";
 import { count, counted, duration } from "../parts/format.js";
 import { sum } from "../run/frames.js";
-import type { Link } from "../run/link.js";
-import type { Answer, Fields } from "../run/messages.js";
 import type { Store } from "../run/store.js";
+import { DialogPlace } from "./dialog_place.js";
 import { timeLimit } from "./limit.js";
 import { type Account, accountOf, type Checkpoint, changesOf, type Plan, type Reload, refusalsOf } from "./reports.js";
 
-const SLOW = 400; // milliseconds without an answer after which a request is shown as queued
-const OVERLOOKED = 2; // seconds after a click; a kernel that still sends then, and does not answer, holds clicks back
-
-type Verb = keyof typeof WORDS;
-
-export class Dialogs {
-  /** Below the strip, for one dialog at a time. */
-  readonly place = h("div");
-  /** Next to the buttons, for short answers. */
-  readonly outcome = h("span", {
-    class: "sw-outcome sw-short",
-    role: "status",
-    onpointermove: (): void => setAttribute(this.outcome, "title", this.outcome.textContent),
-  });
-  private live: (() => void) | null = null;
-  /** Closes the dialog if it asks something that only a living run can do. */
-  private withdraw: (() => void) | null = null;
-  private opener: HTMLElement | null = null;
-  private timer?: ReturnType<typeof setInterval>;
-
-  constructor(
-    private readonly link: Link,
-    private readonly store: Store,
-  ) {}
-
-  update() {
-    if (this.store.ended) this.withdraw?.();
-    this.live?.();
-  }
-
-  private open(title: string, ...content: Child[]) {
-    this.live = this.withdraw = null;
-    const focused = document.activeElement as HTMLElement | null;
-    const within = this.place.contains(focused); // the focused element is about to go, and the focus must stay in the console
-    if (!within) this.opener = focused?.closest(".sw-console") ? focused : null;
-    const close = () => {
-      this.place.closest<HTMLElement>(".sw-console")?.focus({ preventScroll: true }); // in case the opener is gone
-      this.place.replaceChildren();
-      this.live = this.withdraw = null;
-      this.opener?.focus();
-    };
-    const dialog = h(
-      "div",
-      { class: "sw-matter", role: "group", tabindex: -1, "aria-label": title },
-      h("h3", {}, title),
-      ...content,
-    );
-    dialog.addEventListener("keydown", (event) => event.key === "Escape" && close());
-    this.place.replaceChildren(dialog);
-    if (within) dialog.focus();
-    return { dialog, close };
-  }
-
-  // A dialog that asks before it acts. It goes when the run ends, and moves the focus only if it had it.
-  private ask(title: string, ...content: Child[]) {
-    const opened = this.open(title, ...content);
-    this.withdraw = () => {
-      if (opened.dialog.contains(document.activeElement)) opened.close();
-      else opened.dialog.remove();
-      this.live = this.withdraw = null;
-    };
-    return opened;
-  }
-
-  private tell(title: string, sentence: string, ...more: Child[]) {
-    const { dialog, close } = this.open(title, h("p", { role: "status", "aria-live": "polite" }, sentence), ...more);
-    dialog.append(h("p", { class: "sw-row" }, button("Close", "close", close)));
-  }
-
-  // Send a request to the kernel, and show how far it has come.
-  request(
-    verb: Verb,
-    more: Fields = {},
-    done?: (answer: Answer, buffers: DataView[]) => void,
-    refused = (reason: string) => this.tell(TITLES[verb], reason),
-  ) {
-    if (verb !== "report") this.store.goTo(null); // its effect should be seen
-    const waiting = h("p", { role: "status", "aria-live": "polite" }, `Asked to ${WORDS[verb]}.`);
-    const brief = BRIEF.has(verb); // shown next to the buttons, so that nothing below moves
-    const place = brief ? this.outcome : waiting;
-    let queued = false;
-    const askedAt = performance.now();
-    const timer = setInterval(
-      () => (place.isConnected ? setText(place, this.lateWord(verb, brief, queued, askedAt)) : clearInterval(timer)),
-      SLOW,
-    );
-    clearInterval(this.timer);
-    this.timer = timer;
-    setText(this.outcome, "");
-    if (brief) this.place.replaceChildren();
-    const { dialog, close } = brief
-      ? { dialog: waiting, close: () => setText(this.outcome, "") }
-      : this.open(TITLES[verb], waiting);
-    this.link.request(verb, more, (answer, buffers) => {
-      queued = answer.stage === "queued";
-      if (queued) return;
-      clearInterval(timer);
-      if (answer.stage === "refused") refused(answer.reason ?? "");
-      else if (done) done(answer, buffers);
-      else if (brief || dialog.isConnected) close();
-    });
-  }
-
-  // The kernel may queue a request while a cell blocks the run. Then there are no frames, which shows that it is busy.
-  private lateWord(verb: Verb, brief: boolean, queued: boolean, askedAt: number) {
-    if (verb === "report") return "The report is being written.";
-    const lastFrameAfter = (performance.now() - askedAt) / 1000 - this.store.silence();
-    if (!queued && lastFrameAfter > OVERLOOKED) {
-      const why =
-        "this kernel takes no clicks while a cell awaits. Interrupt that cell, or install ipykernel 7.4. " +
-        "In JupyterLite, wait for the cell or restart the kernel.";
-      return `${TITLES[verb]} must wait: ${why}`;
-    }
-    if (!queued || this.store.silence() > 1) {
-      return brief
-        ? `${TITLES[verb]}: queued, the kernel is busy.`
-        : `Queued: the kernel is busy. It will ${WORDS[verb]} as soon as the cell that blocks it ends.`;
-    }
-    const { waiting } = this.store.live; // the strip has the numbers, which change too often to be read out
-    if (waiting?.drops) return `The time will be up before ${waiting.node} has finished: items will be dropped.`;
-    if (waiting) return `Waiting for ${waiting.node} to finish the items in flight.`;
-    return verb === "drain"
-      ? "Draining: items in flight are being finished."
-      : `Queued: the run is about to ${WORDS[verb]}.`;
-  }
-
+export class Dialogs extends DialogPlace {
   askToDrain() {
     const lost = h("p", {});
     const limit = timeLimit(this.store, "With this limit, items would be dropped.");
@@ -366,36 +239,6 @@ export class Dialogs {
     else this.tell("Reload refused", `Version ${report.version} stays active.`, refusalsOf(report.refused));
   }
 }
-
-const BRIEF = new Set(["pause", "resume", "step", "checkpoint", "report", "remove_breakpoint"]);
-const WORDS = {
-  report: "write a report",
-  drain: "drain",
-  suspend: "suspend",
-  checkpoint: "write a checkpoint",
-  savepoint: "write a savepoint",
-  step: "step",
-  stop: "stop",
-  pause: "pause",
-  resume: "resume",
-  remove_breakpoint: "remove the breakpoint",
-  "reload-plan": "read the configuration",
-  "reload-apply": "reload",
-};
-const TITLES = {
-  report: "Report",
-  drain: "Drain",
-  suspend: "Suspend",
-  checkpoint: "Checkpoint",
-  savepoint: "Savepoint",
-  step: "Step",
-  stop: "Stop",
-  pause: "Pause",
-  resume: "Resume",
-  remove_breakpoint: "Remove breakpoint",
-  "reload-plan": "Reload configuration",
-  "reload-apply": "Reload configuration",
-};
 
 function inFlight(store: Store): string {
   const now = store.timeline.recent.at(-1);

@@ -46,7 +46,19 @@ function evidenceOf({ cause, limit, node }: Incident): Evidence {
   return { label: `Show ${what}`, tab, node };
 }
 
-export function incidentLine(link: Link, write: Writer, follow: (evidence: Evidence) => void, toggle: () => void) {
+/** A button that some incidents have. */
+export interface Remedy {
+  element: HTMLElement;
+  show(incident: Incident): void;
+}
+
+export function incidentLine(
+  link: Link,
+  write: Writer,
+  follow: (evidence: Evidence) => void,
+  toggle: () => void,
+  remedies: Remedy[],
+) {
   const { store } = link;
   let shown: Incident;
   const [sign, said, facts] = [icon(), h("span"), h("span", { class: "sw-soft" })];
@@ -55,7 +67,17 @@ export function incidentLine(link: Link, write: Writer, follow: (evidence: Evide
   const go = button("", "show-incident", () => follow(evidenceOf(shown)));
   const mute = muteControl(link);
   const text = h("div", { class: "sw-incident-text" }, h("p", {}, said, " ", facts), effects);
-  const element = h("div", { class: "sw-incident" }, sign, text, more, go, mute.opener, mute.form);
+  const element = h(
+    "div",
+    { class: "sw-incident" },
+    sign,
+    text,
+    more,
+    ...remedies.map((each) => each.element),
+    go,
+    mute.opener,
+    mute.form,
+  );
   /** `folded` is the label of the button that unfolds the list, which only the first line has. */
   const show = (incident: Incident, isOpen: boolean, folded: string | null) => {
     shown = incident;
@@ -72,7 +94,7 @@ export function incidentLine(link: Link, write: Writer, follow: (evidence: Evide
     setVisible(more, folded !== null);
     setText(go, evidenceOf(incident).label);
     setVisible(go, incident.ended === null && tone !== "failed");
-    mute.show(incident);
+    for (const each of [...remedies, mute]) each.show(incident);
   };
   return { element, show };
 }

@@ -5,6 +5,9 @@ import { h, type Part, setAttribute } from "../../parts/dom.js";
 import { counted } from "../../parts/format.js";
 import { linkWriter } from "../../parts/names.js";
 import type { Selection } from "../../parts/selection.js";
+import { RepairDialogs } from "../../repair/dialogs.js";
+import { setAsideButton } from "../../repair/set_aside.js";
+import { lettersButton } from "../../repair/waiting.js";
 import type { Link } from "../../run/link.js";
 import type { Incident } from "../../run/messages.js";
 import { failureOf } from "../failure.js";
@@ -21,6 +24,9 @@ export function incidentList(link: Link, selection: Selection, showPlace: (name:
       selection.select({ kind: "node", name: node, tab });
   };
   const element = h("div", { class: "sw-incidents", role: "group", "aria-label": "Incidents" });
+  const dialogs = new RepairDialogs(link);
+  const makeLine = () =>
+    incidentLine(link, write, follow, toggle, [setAsideButton(store, dialogs), lettersButton(store, selection)]);
   // A line stays with its incident, so that a reason that is being typed never goes to another one.
   let lines = new Map<string, Line>();
   let isOpen = false;
@@ -39,7 +45,7 @@ export function incidentList(link: Link, selection: Selection, showPlace: (name:
     if (!all.length) isOpen = false;
     const shown = all.filter(({ id }, i) => isOpen || i === 0 || lines.get(id)?.element.contains(focused));
     const before = lines;
-    lines = new Map(shown.map(({ id }) => [id, before.get(id) ?? incidentLine(link, write, follow, toggle)]));
+    lines = new Map(shown.map(({ id }) => [id, before.get(id) ?? makeLine()]));
     for (const [id, line] of before) if (!lines.has(id)) line.element.remove();
     for (const [i, line] of [...lines.values()].entries()) {
       line.show(
@@ -55,11 +61,12 @@ export function incidentList(link: Link, selection: Selection, showPlace: (name:
       if (element.children[i] !== line.element) element.insertBefore(line.element, element.children[i] ?? null);
     }
     setAttribute(element, "data-open", isOpen);
+    dialogs.update();
     // Without a place for the focus, the next key would reach the notebook.
     if (hadFocus && !element.querySelector(":focus:not([hidden], [hidden] *)") && document.hasFocus())
       element.closest<HTMLElement>(".sw-console")?.focus({ preventScroll: true });
   };
-  return { element, update };
+  return { element: h("div", {}, element, dialogs.place), update };
 }
 
 function foldedText({ effects }: Incident, others: Incident[]): string {
