@@ -15,7 +15,8 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.engine import registry
-from streamweave_lab.engine.core.snapshots.aggregates import edits_of_all
+from streamweave_lab.engine.core.snapshots.aggregates import edits_of_all, with_todays_aggregates
+from streamweave_lab.engine.resuming.stored_state import decoded_snapshot
 from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.testing.loop import run_virtual
 from tests.cluster.forked import forked_workers
@@ -318,9 +319,9 @@ def test_the_rehearsal_and_the_resume_say_from_when_the_new_one_is_complete(stor
 
 
 def test_later_resumes_remind_of_it_until_the_incomplete_windows_have_closed(store):
-    job = job_of(store, "tumbling")
+    job = job_of(store, "tumbling", lag=5)
     job.go("n", "high", count=45)
-    job.go("n", "total", count=50)
+    job.go("n", "total", count=62)  # a complete window is open too
     (reminder,) = said(job.go("n", "total", count=70))
     assert (
         "'total' was added at an earlier resume; it is complete in windows that start at 2024-03-05 00:01" in reminder
@@ -349,6 +350,9 @@ def test_no_items_are_said_to_be_missing_if_only_quiet_keys_were_kept(store):
     rows = [{"at": START + at, "k": 0, "x": 2} for at in (1, 45)]
     graph_of(node_of("tumbling", how("n"), empty_for=100), rows[:1]).run_to_end(store=store)
     graph = graph_of(node_of("tumbling", how("n", "low"), empty_for=100), rows)
+    # On workers, the state is converted before the shards read it, which must still report the edit.
+    converted = decoded_snapshot(store.latest("g"), "stats", graph["stats"])
+    assert with_todays_aggregates(graph["stats"], converted).marks == converted.marks
     assert "no window was open, so it is complete" in said(graph.run_to_end(store=store, resume=True))[0]
 
 
