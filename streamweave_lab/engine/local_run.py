@@ -405,8 +405,10 @@ class LocalRun(BaseRun):
           both versions really make the calls, beside the run's own and its rate.
         - An edited graph takes over the state and the settings as a resume with `allow_changed=True` would. It cannot
           have a new source. Of an edited source, only `time=` and `lag=` count.
-        - The preview waits for items for half of `timeout`, and the versions get the rest, but at least a second. It
-          copies at most 256 MB of state and 64 MB of items, and keeps 64 MB of rows of each version.
+        - The preview waits for items for half of `timeout`, and the versions get the rest, but at least a second.
+          Comparing their rows comes on top. It copies at most 256 MB of state and 64 MB of items, and keeps 64 MB of
+          rows of each version.
+        - A sink refuses nothing here, so the nodes behind its port `error` get nothing.
 
         A quiet, paused or hanging run, a limit and a failing version raise nothing: `ended_early` has the reason.
 

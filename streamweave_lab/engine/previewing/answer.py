@@ -145,8 +145,12 @@ class SinkPreview:
             new, old = _cells(row), _cells(was or row)
             cells = [_cell_html(old.get(name, ""), new.get(name, "")) for name in names]
             lines.append(_table_row("td", [_WORDS[sign], *cells], _COLORS[sign]))
+        lines += [
+            f'<tr style="background:transparent"><td colspan="{len(names) + 1}">{text}</td></tr>'
+            for text in self._rest()
+        ]
         table = f"<table>{''.join(lines)}</table>" if lines else ""
-        return f"<div>{escape(self.summary)}</div>{table}{''.join(f'<div>{line}</div>' for line in self._rest())}"
+        return f"<div><b>{escape(self.name)}</b>{escape(self.summary.removeprefix(self.name))}</div>{table}"
 
 
 _WORDS = {"-": "removed", "+": "added", "~": "changed"}

@@ -439,7 +439,7 @@ async def test_it_stops_before_a_call_and_shows_what_the_call_would_get() -> Non
 @virtual
 async def test_a_call_that_only_the_edited_graph_has_removes_no_rows() -> None:
     run = await after_five(shop())
-    p = await run.preview(shop(sw.Call("risk", asyncio.sleep)), items=2)
+    p = await run.preview(shop(sw.Call("risk", print)), items=2)
     assert (p["ledger"].stopped_before, p["ledger"].differs, ids(p["risk"].after)) == ("risk", False, [5, 6])
 
 
