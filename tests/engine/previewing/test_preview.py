@@ -214,6 +214,9 @@ async def test_an_edited_graph_gets_the_configuration_of_the_start_and_its_own_n
     p = await run.preview(shop(sw.Filter("large", sw.col("amount") >= sw.setting("minimum", 70))), items=5)
     assert ids(p["ledger"].removed) == [5, 6]
     assert "minimum: 10 → 70" in p.changes
+    run = await after_five(first := shop(large()), first.config_class(minimum=60))
+    p = await run.preview(shop(large()), items=2)
+    assert (ids(p["ledger"].after), p.changes) == ([6], ("another graph",))
 
 
 @virtual
@@ -224,6 +227,16 @@ async def test_added_and_removed_nodes_and_sinks_show_as_differences() -> None:
     assert (ids(p["ledger"].removed), p.first_difference) == ([6, 8], "odd")
     p = await run.preview(shop(sink=sw.Count("archive")), items=4)
     assert (len(p["ledger"].removed), len(p["archive"].added)) == (4, 4)
+
+
+@virtual
+async def test_results_are_not_paired_by_position_if_a_version_may_drop_or_multiply_items() -> None:
+    run = await after_five(shop(sw.Map("id", lambda row: row["id"])))
+    p = await run.preview(shop(sw.FlatMap("id", lambda row: [0, 1] * (row["id"] % 2))), items=2)
+    assert (p["ledger"].removed, p["ledger"].added) == ([5, 6], [0, 1])
+    run = await after_five(shop(sw.Map("id", lambda row: row["id"]), sw.Filter("odd", lambda n: n % 2)))
+    p = await run.preview(shop(sw.Map("id", lambda row: row["id"]), sw.Filter("odd", lambda n: n % 2 == 0)), items=2)
+    assert (p["ledger"].removed, p["ledger"].added) == ([5], [6])
 
 
 @virtual
@@ -348,7 +361,7 @@ async def test_a_run_that_ends_meanwhile_answers_with_what_came_and_then_refuses
     await getattr(run, verb)()
     p = await asking
     assert ids(p["ledger"].after) == [6, 7]
-    assert p.ended_early
+    assert verb == "drain" or p.ended_early == "the run is stopped"
     with pytest.raises(IllegalMoveError, match="cannot preview"):
         await run.preview({})
 
@@ -361,6 +374,13 @@ async def test_a_cancelled_preview_leaves_nothing_in_the_run() -> None:
         await asyncio.wait_for(run.preview({"minimum": 40}), 1)
     assert [list(runner.watchers) for runner in run.core.runners] == watchers
     assert (await run.configure(minimum=40)).applied
+
+
+@virtual
+async def test_a_preview_that_waits_for_another_barrier_says_so() -> None:
+    run = await after_five(shop(large()))
+    async with run.execution.changing:
+        assert "still waiting for a checkpoint" in (await run.preview({})).ended_early
 
 
 # --- It writes nothing ---
@@ -569,6 +589,15 @@ async def test_a_snapshot_that_fails_ends_the_preview_and_not_the_run() -> None:
 # --- Sources ---
 
 
+@virtual
+async def test_a_source_that_commits_is_no_reason_to_stop() -> None:
+    class Acknowledging(sw.Replay[Any], sw.Committing):
+        pass
+
+    p = await (await after_five(shop(source=Acknowledging("orders", ORDERS, every=0.1)))).preview({}, items=2)
+    assert (ids(p["ledger"].after), p["ledger"].stopped_before) == ([5, 6], None)
+
+
 @pytest.mark.parametrize("kind", ["csv", "parquet"])
 @counted
 async def test_a_file_that_is_read_in_columns_gives_rows(kind: str, tmp_path: Path) -> None:
@@ -613,16 +642,19 @@ async def test_what_a_source_cannot_read_reaches_its_error_port_once(tmp_path: P
 
 
 @virtual
-async def test_an_idle_source_holds_no_window_open() -> None:
+async def test_an_idle_source_holds_no_window_open_until_it_wakes() -> None:
     async def silent() -> AsyncIterator[Any]:
         await asyncio.sleep(2)
         yield {"at": 1.0, "amount": 1}
+        yield {"at": 21.0, "amount": 1}
+        await asyncio.sleep(1.3)
+        yield {"at": 22.0, "amount": 1}
         await asyncio.sleep(1e6)
 
-    window, other = sums(), sw.Replay("other", silent(), time="at", idle_after=1)
+    window, other = sums(), sw.Replay("other", silent(), time="at", idle_after=1.5)
     paths = orders() >> window >> sw.Collect("ledger"), other >> window, window.late >> sw.Collect("late")
     run = await after_five(sw.Graph("shop", *paths))
-    p = await run.preview({}, items=30)
+    p = await run.preview({}, items=40)
     assert p["late"].after == run["late"].items == [{"at": 1.0, "amount": 1}]
 
 
