@@ -143,7 +143,9 @@ class StoredWaysBack:
         sources = [node for node in graph if isinstance(node, Source)]
         stuck = [each.name for each in sources if each.name in state.head.nodes and not each._goes_far_back()]
         refused = [] if asked.ready else list(asked.problems)
-        if stuck and not allow_changed:
+        never = [*_sources_that_cannot_resume(sources, state)]
+        refused += never
+        if stuck and not allow_changed and not never:
             refused.append(f"{', '.join(stuck)} cannot send again what came since then, so that is lost; {_INSIST}")
         fates = {name: Fate(name, sentence) for name, sentence in insisted.going_back.items()}
         read = self._read_since(state)
@@ -157,7 +159,7 @@ class StoredWaysBack:
             changes=tuple(changes_between(present, in_force)),
             notes=(*(asked.problems if asked.ready else ()), *_staying_edits(place, places), *_files(present, then)),
             refused=tuple(refused),
-            can_insist=bool(refused) and insisted.ready,
+            can_insist=bool(refused) and insisted.ready and not never,
             command="" if self._command is None else self._command(place.name, allow_changed),
         )
         return plan, config
@@ -179,6 +181,14 @@ class StoredWaysBack:
             return {}
         now = {runner.node.name: runner.source.position for runner in self._parts.core.sources}
         return {name: now[name] - then for name, then in state.first.positions.items() if now.get(name, -1) >= then}
+
+
+def _sources_that_cannot_resume(sources: list[Source[Any]], state: WholeState) -> Iterator[str]:
+    """Yield a refusal for each source with which no start could continue, such as a Replay of a generator."""
+    for source in sources:
+        has_read = state.first.positions.get(source.name)
+        if has_read and not source._goes_back() and (why := source._why_no_hand_over()):
+            yield f"{source.name} cannot continue there: {why}"
 
 
 def _read_again(config: Config | None) -> Config | None:

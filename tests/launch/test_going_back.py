@@ -229,6 +229,20 @@ def test_a_source_that_cannot_replay_refuses_unless_the_user_insists(store, tmp_
     assert len(rows()) == 5
 
 
+def test_insisting_is_not_offered_for_a_generator(store):
+    async def main():
+        once = sw.Replay("orders", iter(ORDERS), time="n", speed=1)
+        run = await ruined(shop(sw.Count("ledger"), source=once), store)
+        plan = await run.plan_going_back((await run.places())[0])
+        with pytest.raises(StateError, match="orders cannot continue there"):
+            await run.go_back(plan.place, allow_changed=True)
+        await run.done()
+        return plan
+
+    plan = run_virtual(main())
+    assert (plan.can_insist, len(plan.refused)) == (False, 1)
+
+
 def test_a_source_acknowledges_as_ever_and_so_going_back_is_refused(store, tmp_path):
     sink, rows = ledger("sqlite", tmp_path)
     server = Server(log=ORDERS[:5])
