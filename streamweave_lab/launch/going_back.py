@@ -24,7 +24,7 @@ from streamweave_lab.engine.reconfigure.lasting import carry
 from streamweave_lab.engine.replacing.earlier_settings import changes_between, public_values, with_earlier_settings
 from streamweave_lab.engine.replacing.output_trial import output_refusals
 from streamweave_lab.engine.resuming.rehearsal import Rehearsal
-from streamweave_lab.engine.resuming.stored_state import WholeState
+from streamweave_lab.engine.resuming.stored_state import WholeState, decoded_snapshot
 from streamweave_lab.engine.timers import clock_of
 from streamweave_lab.errors import ConfigError, StateError
 from streamweave_lab.graph.graph import Graph
@@ -186,8 +186,10 @@ class StoredWaysBack:
 def _sources_that_cannot_resume(sources: list[Source[Any]], state: WholeState) -> Iterator[str]:
     """Yield a refusal for each source with which no start could continue, such as a Replay of a generator."""
     for source in sources:
-        has_read = state.first.positions.get(source.name)
-        if has_read and not source._goes_back() and (why := source._why_no_hand_over()):
+        if source._goes_back() or not state.first.positions.get(source.name):
+            continue
+        must_seek = decoded_snapshot(state.first, source.name, source).state is None
+        if must_seek and (why := source._why_no_hand_over()):
             yield f"{source.name} cannot continue there: {why}"
 
 

@@ -11,6 +11,7 @@ from pydantic import SecretStr
 import streamweave_lab as sw
 from streamweave_lab.connectors import JSONLines
 from streamweave_lab.errors import RunFailedError, StateError
+from streamweave_lab.launch.going_back import offer_ways_back
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.resuming.test_asking_sources import Feed, Forgetting, Server
 from tests.launch.ledgers import ORDERS, expected, ledger, overtaxed, shop, taxed
@@ -385,6 +386,43 @@ def test_secrets_stay_and_a_file_with_the_ruinous_value_is_named(store, tmp_path
     assert "shop.toml still has minimum = 0" in plan.notes[0]
     assert "-secret" not in str(asdict(plan))
     assert not any(b"-secret" in each.read_bytes() for each in tmp_path.glob("state.db*") if each.is_file())
+
+
+def test_a_setting_that_the_code_no_longer_has_does_not_come_back(store):
+    def graph(*conditions):
+        steps = sw.Filter("large", sw.col("amount") >= sum(sw.setting(name, 1) for name in conditions))
+        return sw.Graph("shop", sw.Replay("orders", ORDERS, time="n", speed=1) >> steps >> sw.Count("ledger"))
+
+    async def main():
+        await (await ruined(graph("minimum", "extra"), store)).suspend()
+        run = graph("minimum").start(store=store, resume=True)
+        await asyncio.sleep(1)
+        run = await run.go_back((await run.places())[-1])
+        await run.stop()
+        return run.config.public()
+
+    assert run_virtual(main()) == {"minimum": 1}
+
+
+def test_a_service_gives_its_command_and_reads_its_file_for_a_savepoint(store, tmp_path):
+    graph, file = shop(sw.Count("ledger")), tmp_path / "shop.toml"
+    file.write_text("minimum = 10")
+    stated = graph.config_class.load(file)
+
+    async def main():
+        run = offer_ways_back(graph.start(stated, store=store), store, lambda name, _: f"run --resume {name}", stated)
+        await asyncio.sleep(1.5)
+        await run.savepoint("good")
+        plan = await run.plan_going_back("good")
+        assert (plan.notes, plan.sources[0].items) == ((), 0)
+        file.write_text("minimum = 20")
+        plan = await run.plan_going_back("good")
+        assert (plan.settings, plan.command) == ({"minimum": "20"}, "run --resume good")
+        with pytest.raises(StateError, match=r"is a service.*run --resume good"):
+            await run.go_back("good")
+        await run.stop()
+
+    run_virtual(main())
 
 
 def test_wrong_places_and_runs_without_a_store_get_clear_errors(store):

@@ -109,6 +109,38 @@ def test_a_checkpoint_that_is_too_large_is_not_kept_and_an_event_says_so(store):
     assert all(part in warning for part in ("least", "1.1 MB", "go_back="))
 
 
+def test_a_resumed_checkpoint_that_is_too_large_is_not_kept_either(store):
+    after_edits(store, 1, "x" * 1_100_000, go_back=False)
+
+    async def main():
+        large = graph("x" * 1_100_000)
+        run = large.start(large.config_class(least=7), store=store, resume=True, go_back="1MB")
+        await run.suspend()
+        return warnings_of(run)
+
+    assert "the limit is 1.0 MB" in run_virtual(main())[0]
+
+
+def test_the_places_wait_for_a_copy_that_is_under_way(store, monkeypatch):
+    may_copy = threading.Event()
+
+    def slow(*args, **options):
+        may_copy.wait(60)
+        return before_edits.copy_checkpoint(*args, **options)
+
+    monkeypatch.setattr("streamweave_lab.engine.checkpoints.writer.copy_checkpoint", slow)
+
+    async def main():
+        run = graph().start(store=store)
+        await run.checkpoint()
+        await run.configure(least=1)
+        asyncio.get_running_loop().call_later(0.05, may_copy.set)
+        assert len(await run.places()) == 1
+        await run.stop()
+
+    asyncio.run(main())
+
+
 def test_an_older_one_makes_room_and_an_event_says_so(store):
     versions, (warning,) = after_edits(store, 3, "x" * 400_000, go_back="1MB")
     assert versions == [4, 3]
