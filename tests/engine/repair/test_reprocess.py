@@ -137,7 +137,7 @@ async def test_wrong_arguments_are_refused_before_anything_happens():
         await run.reprocess("out")
     with pytest.raises(ValueError, match="no DeadLetters named 'parse'"):
         await run.dead_letters("parse")
-    for wrong in ({"where": "at > 1"}, {"fix": awaited}, {"error": 3}, {"node": run["parse"]}):
+    for wrong in ({"where": "at > 1"}, {"fix": awaited}, {"error": 3}, {"error": int}, {"node": run["parse"]}):
         with pytest.raises(TypeError, match=f"{next(iter(wrong))}= takes"):
             await run.reprocess("dead", **wrong)
     await run.stop()
