@@ -175,7 +175,7 @@ async def results_have_changed() -> FireDrill:
     typo, repair = (drill.edit_command("per_second = 200", f"highest_price = {price}") for price in (8, 80))
     await drill.do(f"{typo} && streamweave-lab reload --why 'review dear orders'")
     await _until_diagnosed(drill, Cause.CHANGED_SHARE, watch_seconds=1)  # a mere change sets off no alert
-    return drill.with_parameters(watch_seconds=1, edit_command=repair)
+    return drill.with_parameters(watch_seconds=1, edit_command=repair, try_settings="highest_price=80")
 
 
 async def a_rule_is_broken() -> FireDrill:
