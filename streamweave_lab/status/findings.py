@@ -25,7 +25,12 @@ EDITED = "edited since the start"
 """The label of a node whose code was defined again."""
 
 _ROOT_WORDS = {"slow node": "bottleneck", "silent source": "silent"}
-_ACTIONS = {"letters.reprocessed": "reprocess", "letters.discarded": "discard", "call.set_aside": "set aside"}
+_ACTIONS = {
+    "letters.reprocessed": "reprocess",
+    "letters.discarded": "discard",
+    "call.set_aside": "set aside",
+    "run.going_back": "go back",
+}
 _RESERVE = 1.5
 """A time limit that is offered is so many times the estimate, because speeds vary."""
 

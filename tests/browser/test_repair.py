@@ -5,13 +5,20 @@ from __future__ import annotations
 import ast
 import csv
 import re
+import subprocess
+import sys
+from contextlib import suppress
 from typing import TYPE_CHECKING
+from urllib.request import urlopen
 
 import pytest
+from ephemeral_port_reserve import reserve
 from playwright.sync_api import expect
 
 from tests.browser.axe import findings
 from tests.browser.cells import live, open_drawer_tab, open_tab
+from tests.http.helpers import TOKEN
+from tests.waiting import wait_until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -21,7 +28,7 @@ if TYPE_CHECKING:
     from tests.browser.lab import Lab
     from tests.browser.notebook import Notebook
 
-pytestmark = [pytest.mark.browser, pytest.mark.long]
+pytestmark = pytest.mark.browser
 
 PRICES = [f"{n % 90},5" if n >= 400 and n % 2 else f"{n % 90}.5" for n in range(1000)]
 """From the 400th order on, a second shop sends every other price with a comma."""
@@ -41,7 +48,7 @@ run
 ELSEWHERE = {
     "local": "run = shown = graph.start({options})\nshown",
     "workers": "run = shown = graph.start(workers=2, {options})\nshown",
-    "attached": "run = graph.start({options})\nserver = run.serve()\nshown = sw.attach(server.url, server.token)\nshown",
+    "attached": "run = graph.start({options})\nhttp = run.serve()\nshown = sw.attach(http.url, http.token)\nshown",
 }
 """The last lines of a cell. `run` is the run itself, and the console has `shown`."""
 
@@ -83,11 +90,15 @@ def test_an_incident_leads_to_complete_results_with_one_edited_cell_and_clicks(l
     letters = console.locator(".sw-letters")
     expect(letters.locator("li")).to_contain_text(re.compile(r"\d+ × ValueErrorin parse · \d\d:\d\d"))
     check_looks(book, console, "incident")
+    console.evaluate("console => console.style.width = '420px'")
+    book.screenshot("repair-narrow", of=console)
+    assert console.evaluate("console => console.scrollWidth <= console.clientWidth")
     press(letters, "reprocess")  # too early
     expect(letters.locator(".sw-matter")).to_contain_text(re.compile(r"Reprocessed (\d+) .*; \1 failed again"))
 
     console = correct_the_parser(book)
-    press(console, "show-waiting")
+    expect(console.locator(".sw-letters-wait")).to_contain_text("Not in the results")
+    press(open_tab(console, "History"), "show-letters")  # the incident has ended
     letters.locator("[data-do='reprocess']").dblclick()
     expect(letters.locator(".sw-matter")).to_contain_text(
         re.compile(r"Reprocessed \d+ dead letters of dead; none left")
@@ -150,6 +161,7 @@ graph = sw.Graph("late", numbers >> check >> sums >> sw.Count("out"), check.erro
 """
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("kind", ELSEWHERE)
 def test_late_letters_stay_until_the_user_insists_and_history_has_each_repair(lab: Lab, kind: str) -> None:
     book = lab.open([WINDOWS + ELSEWHERE[kind].format(options="")], height=1500)
@@ -187,6 +199,7 @@ graph = sw.Graph("hanging", *paths{more})
 """
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("kind", ELSEWHERE)
 def test_the_incident_of_a_hang_sets_the_call_aside(lab: Lab, kind: str) -> None:
     cell = HANGING.format(more=', risk.error >> sw.DeadLetters("dead")')
@@ -206,6 +219,7 @@ def test_the_incident_of_a_hang_sets_the_call_aside(lab: Lab, kind: str) -> None
     book.shut_down()
 
 
+@pytest.mark.long
 def test_without_an_error_edge_the_incident_says_why_no_call_can_be_set_aside(lab: Lab) -> None:
     book = lab.open([HANGING.format(more="") + "graph.start()"])
     book.run(0)
@@ -235,6 +249,7 @@ def enter(console: Locator, **values: int) -> Locator:
     return settings
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("kind", ELSEWHERE)
 def test_a_preview_shows_the_rows_that_would_differ_and_changes_nothing(lab: Lab, tmp_path: Path, kind: str) -> None:
     book = lab.open([LEDGER.format(folder=str(tmp_path)) + ELSEWHERE[kind].format(options="")], height=1500)
@@ -250,9 +265,9 @@ def test_a_preview_shows_the_rows_that_would_differ_and_changes_nothing(lab: Lab
     expect(preview.locator("[data-sink='all']")).to_contain_text("would get the same")
     expect(preview).to_contain_text("Nothing was written.")
     for kind_of_row, amounts, text in (("removed", range(10, 40), "{0}"), ("changed", range(40, 100), "{0} → {1}")):
-        rows = [row.split("\t") for row in preview.locator(f"[data-kind='{kind_of_row}']").all_inner_texts()]
+        rows = [row.split("\t") for row in preview.locator(f"[data-kind='{kind_of_row}'] tbody tr").all_inner_texts()]
         assert rows
-        for _, n, _, note, price in rows:
+        for n, _, note, price in rows:
             amount = int(n) * 37 % 100
             assert amount in amounts
             assert (price, note) == (text.format(2 * amount, 3 * amount), "<i>gift</i>")
@@ -273,9 +288,10 @@ def test_a_preview_shows_the_rows_that_would_differ_and_changes_nothing(lab: Lab
     return book.shut_down()
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("kind", ELSEWHERE)
 def test_history_goes_back_to_before_a_ruinous_setting(lab: Lab, tmp_path: Path, kind: str) -> None:
-    start = ELSEWHERE[kind].format(options=f"store={str(tmp_path / 'store')!r}")
+    start = ELSEWHERE[kind].format(options=f"store={str(tmp_path / 'store.db')!r}")
     cells = [LEDGER.format(folder=str(tmp_path)) + start, 'await run.savepoint("monday")']
     book = lab.open(cells, height=1500)
     book.run(0)
@@ -299,6 +315,7 @@ def test_history_goes_back_to_before_a_ruinous_setting(lab: Lab, tmp_path: Path,
     plan.locator("[data-do='go-back-now']").dblclick()
     expect(console).to_contain_text("The run has gone back")
     live(book)
+    expect(open_tab(console, "History").locator("li:has([data-sign='◆'])")).to_contain_text(["go back"])
     book.screenshot(f"repair-gone-back-{kind}", of=console)
     press(console, "drain")
     press(console, "drain-now")
@@ -309,3 +326,82 @@ def test_history_goes_back_to_before_a_ruinous_setting(lab: Lab, tmp_path: Path,
     assert written == [(n, 2 * (n * 37 % 100)) for n in range(written[-1][0] + 1) if n * 37 % 100 >= 10]
     assert book.problems == []
     return book.shut_down()
+
+
+@pytest.mark.long
+def test_a_preview_stops_before_a_call_until_the_user_allows_calls(lab: Lab) -> None:
+    cell = """
+import streamweave_lab as sw
+
+large = sw.Filter("large", sw.col("n") >= sw.setting("minimum", 0))
+orders = sw.Replay("orders", ({"n": n % 10} for n in range(10**7)), every=0.001)
+sw.Graph("calls", orders >> large >> sw.Call("ask", lambda row: row, concurrency=8) >> sw.Count("out")).start()
+"""
+    book = lab.open([cell], height=1500)
+    book.run(0)
+    console = live(book)
+    settings = enter(console, minimum=5)
+    settings.locator("[data-press='Preview']").press("Enter")
+    out = settings.locator("[data-sink='out']")
+    expect(out).to_contain_text("out is not reached, because the preview stops before ask.")
+    book.screenshot("repair-preview-call", of=console)
+    settings.locator("[data-do='preview-calls']").press("Enter")
+    expect(out.locator("[data-kind='removed']")).to_be_visible()
+    expect(settings).to_contain_text("The calls of ask were really made")
+    expect(settings.locator(".sw-preview")).to_be_focused()
+    assert book.problems == []
+    book.shut_down()
+
+
+SERVICE = """
+import streamweave_lab as sw
+
+class Clock(sw.Source):
+    def poll(self, limit):
+        return sw.Wait(0.1)
+
+graph = sw.Graph("clock", Clock("ticks") >> sw.Count("count"))
+"""
+
+
+@pytest.mark.long
+def test_a_refusal_says_why_and_a_service_gets_its_command(lab: Lab, tmp_path: Path) -> None:
+    (tmp_path / "clock.py").write_text(SERVICE)
+    (tmp_path / "token").write_text(TOKEN)
+    (tmp_path / "token").chmod(0o600)
+    port = reserve()
+    command = [
+        "run",
+        "clock.py:graph",
+        "--checkpoint",
+        "store",
+        "--serve",
+        f"127.0.0.1:{port}",
+        "--token-file",
+        "token",
+    ]
+    with subprocess.Popen([sys.executable, "-m", "streamweave_lab.cli.main", *command], cwd=tmp_path) as service:
+        try:
+            wait_until(lambda: is_ready(port))
+            cell = f"import streamweave_lab as sw\nrun = sw.attach('http://127.0.0.1:{port}', {TOKEN!r})\nrun"
+            book = lab.open([cell, 'await run.savepoint("monday")'])
+            book.run(0)
+            console = live(book)
+            book.run(1)
+            history = open_tab(console, "History")
+            press(history, "go-back")
+            expect(history.locator(".sw-matter")).to_contain_text("cannot send again what came since then")
+            book.screenshot("repair-back-refused", of=console)
+            press(history, "go-back-insist")
+            expect(history.locator(".sw-matter")).to_contain_text(re.compile("stop the service.*monday.*allow-changed"))
+            expect(history.locator("[data-do='go-back-now']")).to_have_count(0)
+            book.screenshot("repair-back-service", of=console)
+            book.shut_down()
+        finally:
+            service.kill()
+
+
+def is_ready(port: int) -> bool:
+    with suppress(OSError), urlopen(f"http://127.0.0.1:{port}/ready"):
+        return True
+    return False

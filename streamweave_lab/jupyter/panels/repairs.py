@@ -12,6 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine import registry
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.questions.base import adapter
 from streamweave_lab.engine.repair.reports import INSIST
@@ -67,7 +68,7 @@ class Repairs:
                 return {"message": (await run.set_aside(message["node"])).message}
             case "back-plan":
                 plan = await run.plan_going_back(message["place"], allow_changed=insists)
-                return adapter(type(plan)).dump_python(plan, mode="json")
+                return adapter(type(plan)).dump_python(plan, mode="json") | {"is_own": isinstance(run, BaseRun)}
             case "go_back":
                 _NEXT_RUNS[run] = await run.go_back(message["place"], allow_changed=insists)
                 return self._went_back(_NEXT_RUNS[run])

@@ -50,6 +50,15 @@ sw.Graph(
 ).start()
 """
 
+COMMAS = """
+import streamweave_lab as sw
+
+rows = ({"id": n, "price": "9,50" if n > 4000 and n % 3 == 0 else "9.50"} for n in range(10**6))
+parse = sw.Map("parse", lambda row: {**row, "price": float(row["price"])})
+orders = sw.Replay("orders", rows, every=0.005)
+sw.Graph("shop", orders >> parse >> sw.Count("ledger"), parse.error >> sw.DeadLetters("dead")).start()
+"""
+
 PLANT = """
 import asyncio
 import streamweave_lab as sw
@@ -203,6 +212,14 @@ def changed_data(lab):
     book.shut_down()
 
 
+def repair(lab):
+    book, console = _started(lab, COMMAS)
+    console.locator(".sw-incidents [data-do='show-letters']").click(timeout=300_000)
+    console.locator(".sw-letters li").first.wait_for()
+    save("repair", console, down_to=console.locator(".sw-letters"))
+    book.shut_down()
+
+
 def on_workers(lab):
     book, console = _started(lab, ON_WORKERS)
     book.page.wait_for_timeout(10_000)  # until all shards have a rate
@@ -224,6 +241,7 @@ SCENES = {
     ("console", "tab-nodes", "drawer", "drawer-problems", "drawer-speed", "drawer-code", "side-panel"): shop,
     ("tab-settings", "drawer-state", *(f"mode-{mode.lower()}" for mode in MODES)): plant,
     ("timeline", "past", "tab-history"): two_days,
+    ("repair",): repair,
     ("tab-shards",): on_workers,
     ("data",): changed_data,
     ("wall",): wall,

@@ -2,8 +2,7 @@
 
 import { askOnce } from "../drawer/asking.js";
 import { type Child, h, setAttribute, setText } from "../parts/dom.js";
-import { sentenceOf } from "../run/findings.js";
-import type { GoingBack, Place, Places } from "../run/generated_answers.js";
+import type { Fate, GoingBack, Place, Places } from "../run/generated_answers.js";
 import type { Link } from "../run/link.js";
 import type { Store } from "../run/store.js";
 import { code, newRunLines, offer, RepairDialogs, repairButton } from "./dialogs.js";
@@ -44,8 +43,8 @@ export function goingBack(link: Link) {
     dialogs.send("back-plan", { place: place.name, allow_changed: insists }, ({ report }) => {
       const { refused, can_insist, command } = report as GoingBack;
       const where = place.edit ? `before the edit of ${store.timeText(place.edit.at)}` : `savepoint ${place.name}`;
-      const warnings = [...accepted, ...refused].map((sentence) =>
-        h("p", { class: "sw-warning", "data-trouble": true }, sentenceOf({ node: null, sentence })),
+      const warnings = [...accepted.map((reason) => `You insist, although: ${reason}`), ...refused].map((sentence) =>
+        h("p", { class: "sw-warning", "data-trouble": true }, sentence),
       );
       const refusal = `The run cannot go back to ${where}`;
       const insist = { label: "Go back all the same…", name: "go-back-insist", choose: () => plan(place, refused) };
@@ -54,7 +53,7 @@ export function goingBack(link: Link) {
       const title = `Go back to ${where}?`;
       const lead = `All work since ${store.timeText(place.taken_at)} is given up, and done again with the present code.`;
       const facts = [...warnings, effectsOf(report)];
-      if (!command && !store.topology.url) {
+      if (!command && report.is_own) {
         const choice = { label: "Go back", name: "go-back-now", choose: () => go(place, insists) };
         return dialogs.confirm(title, [h("p", {}, lead), ...facts], choice);
       }
@@ -87,17 +86,21 @@ export function goingBack(link: Link) {
   return { element: dialogs.place, update, button };
 }
 
+function wordsOf({ node, sentence }: Fate): Child[] {
+  return sentence.startsWith(node) ? [h("strong", {}, node), sentence.slice(node.length)] : [sentence];
+}
+
 function effectsOf({ sources, sinks, changes, notes }: GoingBack): Child {
-  const rows: [string, string[]][] = [
-    ["Sources", sources.map(({ sentence }) => sentence)],
-    ["Sinks", sinks.map(({ sentence }) => sentence)],
-    ["Settings", changes.length ? changes : ["They stay as they are."]],
-    ["Note", notes],
+  const rows: [string, Child[][]][] = [
+    ["Sources", sources.map(wordsOf)],
+    ["Sinks", sinks.map(wordsOf)],
+    ["Settings", (changes.length ? changes : ["They stay as they are."]).map((line) => [line])],
+    ["Note", notes.map((line) => [line])],
   ];
   const filled = rows.filter(([, lines]) => lines.length);
   const cells = filled.flatMap(([name, lines]) => [
     h("dt", {}, name),
-    h("dd", {}, ...lines.map((line) => h("p", {}, line))),
+    h("dd", {}, ...lines.map((line) => h("p", {}, ...line))),
   ]);
   return h("dl", {}, ...cells);
 }

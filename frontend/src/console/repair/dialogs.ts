@@ -17,7 +17,7 @@ export function canRepair(store: Store): boolean {
 /** The kernel resumes a finished run with a store for each repair of its letters. */
 export function canRepairLetters(store: Store): boolean {
   const { ending, kept } = store.live;
-  const isOwn = !store.topology.url && !store.shards.size && !store.recorded;
+  const isOwn = !store.topology.url && !store.recorded; // a run on workers has a URL too
   const canResume = ending?.word === "Finished" && Boolean(kept) && isOwn;
   return canRepair(store) || (canResume && !store.gone && store.moment === null);
 }
@@ -25,7 +25,10 @@ export function canRepairLetters(store: Store): boolean {
 /** Say how to get the run that a click has started. */
 export function newRunLines(store: Store): HTMLElement[] {
   const line = `run = sw.runs()[${JSON.stringify(store.topology.graph)}]`;
-  return [h("p", {}, "This console shows the new run. Your variable still has the old one:"), code("the line", line)];
+  return [
+    h("p", {}, "This console shows the new run. Your variable still has the old one, until you run:"),
+    code("the line", line),
+  ];
 }
 
 export function code(what: string, text: string): HTMLElement {

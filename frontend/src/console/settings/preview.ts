@@ -1,47 +1,38 @@
 // What the entered values would do to the next items. engine/previewing/answer.py has the answer.
 
 import "./preview.css";
-import { type Child, h, setVisible } from "../parts/dom.js";
+import { h, setVisible } from "../parts/dom.js";
 import { count, counted } from "../parts/format.js";
 import { repairButton } from "../repair/dialogs.js";
 import type { Preview, RowText, SinkPreview } from "../run/generated_answers.js";
 import type { Editor, Trial } from "./editor.js";
 
-/** A row of a sink's table. `was` has the old texts of the cells that have changed. */
-export interface Difference {
-  kind: "removed" | "added" | "changed";
-  cells: Map<string, { text: string; was?: string }>;
-}
+/** A row by its fields. `was` is the old text of one that has changed. */
+export type Cells = Map<string, { text: string; was?: string }>;
 
-export function differencesOf({ rows }: Pick<SinkPreview, "rows">): Difference[] {
-  const first = (kind: string) => rows[kind]?.first ?? [];
+/** By the word for a difference: the rows that have it, and those with which they are compared. */
+const KINDS = { removed: ["removed", "removed"], added: ["added", "added"], changed: ["changed_to", "changed_from"] };
+
+export function cellsOf(row: RowText, before: RowText): Cells {
   const textsOf = ({ text, cells }: RowText) =>
     new Map<string, string>(cells.length ? cells.map((cell) => [cell.name, cell.text]) : [["item", text]]);
-  const difference = (kind: Difference["kind"], row: RowText, before = row): Difference => {
-    const [now, old] = [textsOf(row), textsOf(before)];
-    const cells: Difference["cells"] = new Map();
-    for (const name of [...now.keys(), ...old.keys()]) {
-      const [text, was] = [now.get(name) ?? "", old.get(name) ?? ""];
-      cells.set(name, text === was ? { text } : { text, was });
-    }
-    return { kind, cells };
-  };
-  return [
-    ...first("removed").map((row) => difference("removed", row)),
-    ...first("added").map((row) => difference("added", row)),
-    ...first("changed_to").map((row, i) => difference("changed", row, first("changed_from")[i])),
-  ];
+  const [now, old] = [textsOf(row), textsOf(before)];
+  const found: Cells = new Map();
+  for (const name of [...now.keys(), ...old.keys()]) {
+    const [text, was] = [now.get(name) ?? "", old.get(name) ?? ""];
+    found.set(name, text === was ? { text } : { text, was });
+  }
+  return found;
 }
 
 export function sinkSentence({ rows, stopped_before, first_difference }: Omit<SinkPreview, "name">): string {
   const n = (kind: string) => rows[kind]?.count ?? 0;
-  if (stopped_before) return `is not reached, because the preview stops before ${stopped_before}.`;
-  if (!first_difference) return `would get the same ${counted(n("after"), "row")}.`;
-  const kinds = Object.entries({ removed: n("removed"), added: n("added"), changed: n("changed_to") });
-  const counts = kinds.filter(([, many]) => many).map(([word, many]) => `${count(many)} ${word}`);
+  const stop = `the preview stops before ${stopped_before}.`;
+  if (stopped_before && !n("before") && !n("after")) return `is not reached, because ${stop}`;
+  const lacking = stopped_before ? ` Other rows are missing here, because ${stop}` : "";
+  if (!first_difference) return `would get the same ${counted(n("after"), "row")}.${lacking}`;
   const sizes = n("after") === n("before") ? "" : ` instead of ${count(n("before"))}`;
-  const cause = `The first difference is at ${first_difference}.`;
-  return `would get ${counted(n("after"), "row")}${sizes}: ${counts.join(", ")}. ${cause}`;
+  return `would get ${counted(n("after"), "row")}${sizes}. The first difference is at ${first_difference}.${lacking}`;
 }
 
 export function previewPart(editor: Editor) {
@@ -80,26 +71,30 @@ function contentOf({ items, sinks, notes }: Preview): HTMLElement[] {
       "div",
       { "data-sink": sink.name },
       h("p", {}, h("strong", {}, sink.name), ` ${sinkSentence(sink)}`),
-      ...tableOf(sink),
+      tablesOf(sink),
     ),
   );
   return [...sections, ...notes.map((note) => h("p", { class: "sw-set-hint" }, note))];
 }
 
-function tableOf(sink: SinkPreview): Child[] {
-  const differences = differencesOf(sink);
-  if (!differences.length) return [];
-  const names = [...new Set(differences.flatMap(({ cells }) => [...cells.keys()]))];
+/** The tables stand side by side, so that many rows of one kind hide none of another. */
+function tablesOf({ name, rows }: SinkPreview): HTMLElement {
+  const tables = Object.entries(KINDS).map(([word, [now, before]]) => {
+    const { count: all = 0, first = [] } = rows[now] ?? {};
+    if (!all) return null;
+    const table = tableOf(first.map((row, i) => cellsOf(row, rows[before].first[i])));
+    const cut = all > first.length && h("span", { class: "sw-soft" }, ` · the first ${count(first.length)}`);
+    const frame = { class: "sw-preview-rows", role: "group", tabindex: 0, "aria-label": `${word} rows of ${name}` };
+    return h("div", { "data-kind": word }, h("p", {}, `${count(all)} ${word}`, cut), h("div", frame, table));
+  });
+  return h("div", { class: "sw-preview-tables" }, ...tables);
+}
+
+function tableOf(rows: Cells[]): HTMLElement {
+  const names = [...new Set(rows.flatMap((cells) => [...cells.keys()]))];
   const cell = ({ text, was }: { text: string; was?: string } = { text: "" }) =>
     was === undefined ? h("td", {}, text) : h("td", {}, h("del", {}, was), " → ", h("ins", {}, text));
-  const rows = differences.map(({ kind, cells }) =>
-    h("tr", { "data-kind": kind }, h("th", { scope: "row" }, kind), ...names.map((name) => cell(cells.get(name)))),
-  );
-  const head = h("tr", {}, h("td"), ...names.map((name) => h("th", { scope: "col" }, name)));
-  const table = h("table", {}, h("thead", {}, head), h("tbody", {}, ...rows));
-  const isCut = ["removed", "added", "changed_to"].some((kind) => sink.rows[kind].count > sink.rows[kind].first.length);
-  return [
-    h("div", { class: "sw-preview-rows", role: "group", tabindex: 0, "aria-label": `Rows of ${sink.name}` }, table),
-    isCut && h("p", { class: "sw-set-hint" }, `The table has the first ${count(rows.length)} of these differences.`),
-  ];
+  const head = h("tr", {}, ...names.map((name) => h("th", { scope: "col" }, name)));
+  const body = rows.map((cells) => h("tr", {}, ...names.map((name) => cell(cells.get(name)))));
+  return h("table", {}, h("thead", {}, head), h("tbody", {}, ...body));
 }

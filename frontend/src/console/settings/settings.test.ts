@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { Editor, type Reply } from "./editor.js";
 import { Draft, type Form, mistakeIn, type Setting } from "./form.js";
+import { cellsOf, sinkSentence } from "./preview.js";
 import { stopsOf } from "./stops.js";
 import { nodesToDraw } from "./tuning.js";
 
@@ -107,4 +108,50 @@ test("a form that arrives late does not replace a newer one", () => {
   answerNewest(formReply(3, "3"));
   answerNewest(formReply(2, "2"));
   expect(editor.form?.version).toBe(3);
+});
+
+test("a preview is asked for once, and shown only with the values that it is about", () => {
+  const waiting: ((reply: Reply) => void)[] = [];
+  const editor = new Editor(
+    (_verb, _options, onReply) => waiting.push(onReply),
+    () => {},
+  );
+  editor.form = formReply(1, "1").form ?? null;
+  editor.draft.enter(setting(), "2");
+  editor.preview();
+  editor.preview();
+  expect(waiting).toHaveLength(1);
+  editor.draft.enter(setting(), "3");
+  expect(editor.trial).toBeNull();
+  editor.preview();
+  waiting[0]({ stage: "refused", reason: "about 2" });
+  expect(editor.isPreviewing).toBe(true);
+  waiting[1]({ stage: "refused", problems: { limit: ["too high"] } });
+  expect(editor.trial?.refusal).toBe("No preview: too high");
+  editor.form = formReply(2, "1").form ?? null;
+  expect(editor.trial).toBeNull();
+});
+
+test("a changed row shows each field that has changed, come or gone", () => {
+  const row = (fields: Record<string, string>) => ({
+    text: "whole",
+    cells: Object.entries(fields).map(([name, text]) => ({ name, text, is_number: false })),
+  });
+  expect(Object.fromEntries(cellsOf(row({ a: "1", b: "3", d: "5" }), row({ a: "1", b: "2", c: "4" })))).toEqual({
+    a: { text: "1" },
+    b: { text: "3", was: "2" },
+    c: { text: "", was: "4" },
+    d: { text: "5", was: "" },
+  });
+  expect([...cellsOf(row({}), row({}))]).toEqual([["item", { text: "whole" }]]);
+});
+
+test.each([
+  [2, 2, null, null, "would get the same 2 rows."],
+  [2, 1, "big", null, "would get 1 row instead of 2. The first difference is at big."],
+  [0, 0, null, "risk", "is not reached, because the preview stops before risk."],
+  [1, 1, null, "risk", "would get the same 1 row. Other rows are missing here, because the preview stops before risk."],
+])("a sink with %d and %d rows has its sentence", (before, after, first_difference, stopped_before, sentence) => {
+  const rows = { before: { count: before, first: [] }, after: { count: after, first: [] } };
+  expect(sinkSentence({ rows, first_difference, stopped_before }).replace(/\s/g, " ")).toBe(sentence);
 });
