@@ -218,7 +218,16 @@ def test_an_operator_gives_the_same(node: sw.Node) -> None:
 def test_every_operator_is_compared() -> None:
     exported = [getattr(operators, name) for name in operators.__all__]
     kinds = [kind for kind in exported if isinstance(kind, type) and issubclass(kind, sw.Node)]
-    assert [kind for kind in kinds if not any(isinstance(node, kind) for node in NODES)] == [sw.Replay]
+    assert [kind for kind in kinds if not any(isinstance(node, kind) for node in NODES)] == [sw.DeadLetters, sw.Replay]
+
+
+def test_the_dead_letters_of_all_shards_are_those_of_one_loop() -> None:
+    def letters(**options: int) -> list[str]:
+        invert = sw.Map("invert", lambda row: 1 / (value(row) % 9))
+        paths = rows("in", 9) >> invert >> sw.Count("out"), invert.error >> sw.DeadLetters("dead")
+        return sorted(map(repr, sw.Graph("g", *paths).run_to_end(**options)["dead"].items))
+
+    assert letters(shards=7) == letters() != []
 
 
 def test_a_keyed_step_shows_the_keys_of_all_shards() -> None:

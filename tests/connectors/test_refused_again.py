@@ -127,7 +127,7 @@ def test_rows_whose_time_had_no_zone_come_back(tmp_path: Path) -> None:
 def test_the_procedure_for_refused_items_reads_a_file_of_an_earlier_release(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    page = (Path(__file__).parents[2] / "docs/failures.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[2] / "docs/reference/dead-letters.md").read_text(encoding="utf-8")
     (example,) = re.findall(r"```py\n(refused = .*?)```", page, re.DOTALL)
     (tmp_path / "refused.jsonl").write_text('{"node":"p","item":{"price":"2,5"},"error":"ValueError()","time":null}\n')
     monkeypatch.chdir(tmp_path)

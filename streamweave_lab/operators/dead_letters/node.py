@@ -32,6 +32,7 @@ _Letter = tuple[float, Failure[Any]]
 class DeadLetters(Sink[Failure[Any]], Tabular, HasTables, Divisible):
     """A dead-letter queue: keeps the Failures of `error` ports, so that `run.reprocess` can try their items again.
 
+        parse = sw.Map("parse", float)
         parse.error >> sw.DeadLetters("dead")
 
     `run["dead"]` shows them grouped by node and error. `items`, `to_pandas()` and `table()` have each of them.

@@ -10,7 +10,7 @@ import threading
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import closing
 from dataclasses import asdict
-from functools import partial, wraps
+from functools import partial
 from math import inf
 from pathlib import Path
 from random import Random
@@ -24,22 +24,11 @@ from streamweave_lab import connectors
 from streamweave_lab.engine.previewing import copying, preview, trial
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.errors import ConfigError, GraphError, IllegalMoveError, StateError
-from streamweave_lab.testing.loop import run_virtual
+from tests.engine.repair.shop import virtual
 from tests.random_graphs.watching import CountedClock
 from tests.waiting import until, wait_until
 
 ORDERS = [{"id": n, "at": float(n), "amount": n * 10 % 100} for n in range(1000)]
-
-
-def virtual(test: Callable[..., Coroutine[Any, Any, None]], run_with: Any = run_virtual) -> Callable[..., None]:
-    async def stopping_all(**fixtures: Any) -> None:
-        try:
-            await test(**fixtures)
-        finally:
-            for run in sw.runs().values():
-                await run.stop()
-
-    return wraps(test)(lambda **fixtures: run_with(stopping_all(**fixtures)))
 
 
 def _run_counted(main: Coroutine[Any, Any, None]) -> None:

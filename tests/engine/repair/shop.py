@@ -63,19 +63,15 @@ async def quiet(graph: sw.Graph, **options: Any) -> Any:
     return run
 
 
-def virtual(test: Callable[..., Any]) -> Callable[..., None]:
-    """Make an ordinary test of a coroutine function, which runs in virtual time."""
+def virtual(test: Callable[..., Any], run_with: Callable[..., Any] = run_virtual) -> Callable[..., None]:
+    """Make an ordinary test of a coroutine function, which runs in virtual time. Its runs are stopped afterwards."""
 
-    @wraps(test)
-    def run_it(**fixtures: Any) -> None:
-        async def main() -> None:
-            try:
-                await test(**fixtures)
-            finally:
-                for run in sw.runs().values():
-                    if not run.settled:
-                        await run.stop()
+    async def main(**fixtures: Any) -> None:
+        try:
+            await test(**fixtures)
+        finally:
+            for run in sw.runs().values():
+                if not run.settled and run.loop is asyncio.get_running_loop():  # not those of other tests
+                    await run.stop()
 
-        run_virtual(main())
-
-    return run_it
+    return wraps(test)(lambda **fixtures: run_with(main(**fixtures)))
