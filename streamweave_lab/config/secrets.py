@@ -63,6 +63,10 @@ class Secrets:
         self._spellings = {secret: known.get(secret) or Spellings(secret) for secret in longest_first}
         self.any = bool(longest_first)
 
+    def inherit(self, earlier: Secrets) -> None:
+        """Hide the secrets of an earlier run too, because the state that it has left may quote them."""
+        self.learn([SecretStr(each) if isinstance(each, str) else SecretBytes(each) for each in earlier._spellings])
+
     def hide(self, text: str) -> str:
         """Return `text` with the mask instead of each secret of at least four characters.
 

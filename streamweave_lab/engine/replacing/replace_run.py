@@ -185,6 +185,8 @@ class Replacing:
     def _use_up_what_is_left(self, run: LocalRun) -> None:
         """Move the earlier run's views to `run` if it resumes. Otherwise discard the earlier run's kept state."""
         holder, execution = self._handed_over, run.execution
+        if execution.resume_from is not None and isinstance(self.previous, LocalRun):
+            execution.secrets.inherit(self.previous.execution.secrets)
         if (left := holder.left) is None:
             return
         if execution.resume_from is not None:

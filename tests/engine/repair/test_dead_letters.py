@@ -7,6 +7,7 @@ import itertools
 
 import pandas as pd
 import pytest
+from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.errors import GraphError, HoldFullError, NotRunningError, RunFailedError, StateError
@@ -154,3 +155,22 @@ async def test_a_run_that_begins_anew_says_that_the_letters_of_the_one_it_replac
     assert warned == ["begins anew, without the earlier run's 1 dead letter; resume=True keeps them"]
     for _ in range(2):  # a source that is read again brings the same letters
         assert "run.began_anew" not in [each.event for each in (await quiet(shop(orders(9), name="other"))).events]
+
+
+class Login(sw.Config):
+    key: SecretStr
+
+
+def pay(row, config):
+    raise PermissionError(f"{config.key.get_secret_value()} is not accepted")
+
+
+@pytest.mark.parametrize("has_store", [False, True])
+@virtual
+async def test_a_secret_that_a_letter_quotes_stays_masked_when_later_runs_have_other_ones(has_store, tmp_path):
+    options = {"store": tmp_path} if has_store else {}
+    for resume, key in ((False, "first-word"), (True, "second-word"), (True, "third-word")):
+        graph = shop(orders(1), sw.Map("pay", pay, config=Login))
+        run = await quiet(graph, config=Login(key=key), resume=resume, **options)
+        for letters in await run.dead_letters("dead"), run["dead"].groups():
+            assert letters.groups[0].message == "PermissionError('********** is not accepted')"
