@@ -21,7 +21,7 @@ from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.questions.slices import run_in_slices
 from streamweave_lab.engine.repair.choice import Choice
 from streamweave_lab.engine.repair.reports import Reprocessed
-from streamweave_lab.engine.repair.saving import saved, working
+from streamweave_lab.engine.repair.saving import is_done_before_pause, saved, working
 from streamweave_lab.engine.repair.ways import AFTER_THE_END, Way, whole_graph
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch, Failure
@@ -99,9 +99,14 @@ class _Reprocessing:
         self._left = chosen.numbers[::-1]
         problem = chosen.problem
         async with working(self._run):
-            with suppress(TimeoutError):
-                async with asyncio.timeout(order.timeout):
-                    await self._all_rounds()
+            rounds = start_in_background(self._all_rounds())
+            try:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(order.timeout):
+                        if await is_done_before_pause(self._run, rounds):
+                            rounds.result()
+            finally:
+                rounds.cancel()
             if self._under_way:
                 problem = f"the last {len(self._under_way):,} had not passed the graph when {self._why_over()}"
             elif self._given:

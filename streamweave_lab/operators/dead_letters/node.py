@@ -110,8 +110,11 @@ class DeadLetters(Sink[Failure[Any]], Tabular, HasTables, Divisible):
         return dict(zip(("failures", "came_at"), self._state_tables(), strict=True))
 
     def restore(self, state: dict[str, Any]) -> None:
-        """Continue with these letters."""
-        self._begin_with(_letters_in(state))
+        """Continue with these letters. They keep their numbers, by which a `reprocess` under way has chosen them."""
+        self._begin_with(())
+        for number, letter in zip(state["failures"], _letters_in(state), strict=True):
+            self._next_number = number
+            self._add(*letter)
 
     def gathered(self, parts: Sequence[DeadLetters]) -> DeadLetters:
         """Return a sink with the letters of several shards."""

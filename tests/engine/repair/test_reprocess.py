@@ -331,31 +331,66 @@ async def test_two_calls_at_once_give_each_letter_once():
     assert (sum(each.given for each in reports), times_in(run)) == (100, [*range(300)])
 
 
-def slow_shop(count):
-    async def slow(row):
-        await asyncio.sleep(0.1 if row["at"] % 3 == 0 else 0)
-        return row
+async def slow(row):
+    await asyncio.sleep(0.1 if row["at"] % 3 == 0 else 0)
+    return row
 
-    return shop(orders(count), strict, sw.Call("slow", slow, concurrency=1))
+
+def slow_shop(rows):
+    return shop(rows, strict, sw.Call("slow", slow, concurrency=1))
 
 
 @virtual
 async def test_behind_a_slow_step_a_suspend_is_quick_and_the_other_letters_are_saved(tmp_path):
-    run = await quiet(slow_shop(3000), store=tmp_path)
+    run = await quiet(slow_shop(orders(3000)), store=tmp_path)
     reprocessing = asyncio.ensure_future(run.reprocess("dead", fix=with_point))
     await asyncio.sleep(20)
     assert (await run.suspend()).seconds < 2
     report = await reprocessing
     assert 150 < report.given < 250
     assert report.stayed == {"the run ended": 1000 - report.given}
-    run = slow_shop(3000).start(store=tmp_path, resume=True)
+    run = slow_shop(orders(3000)).start(store=tmp_path, resume=True)
     await run.reprocess("dead", fix=with_point)
     assert times_in(run) == [*range(3000)]
 
 
+@pytest.mark.parametrize("verb", ["reprocess", "discard"])
+@virtual
+async def test_a_pause_ends_the_wait_for_letters_and_for_their_checkpoint(verb, tmp_path):
+    rows = orders(300)
+    run = slow_shop(rows).start(store=tmp_path)
+    await asyncio.sleep(20)
+    rows += [row for row in map(with_point, orders(390)) if row["at"] >= 300]  # they hold the barrier up for 3 s
+    await asyncio.sleep(0.2)
+    repair = run.reprocess("dead", fix=with_point) if verb == "reprocess" else run.discard("dead")
+    repairing = asyncio.ensure_future(repair)
+    await asyncio.sleep(0.5)
+    await run.pause()
+    assert "the run was paused" in (await asyncio.wait_for(repairing, 1)).problem
+    assert (await run.suspend()).committed
+    run = slow_shop(rows).start(store=tmp_path, resume=True)
+    await run.reprocess("dead", fix=with_point)
+    assert times_in(run) == [n for n in range(390) if verb == "reprocess" or n % 3 or n >= 300]
+
+
+@virtual
+async def test_a_restart_of_the_dead_letters_does_not_change_which_letters_were_chosen():
+    rows, parse, stray, dead = orders(300), sw.Map("parse", strict), [], sw.DeadLetters("dead")
+    path = Endless("orders", rows, time="at") >> parse >> sw.Call("slow", slow) >> sw.Collect("out")
+    graph = sw.Graph("shop", path, parse.error >> dead, Endless("stray", stray) >> dead, supervise={"dead": "restart"})
+    run = await quiet(graph)
+    reprocessing = asyncio.ensure_future(run.reprocess("dead", where=lambda row: row["at"] < 150, fix=with_point))
+    await asyncio.sleep(0.5)
+    stray.append("no Failure")
+    await reprocessing
+    await asyncio.sleep(5)
+    assert "node.restarting" in [each.event for each in run.events]
+    assert times_in(run) == [n for n in range(300) if n % 3 or n < 150]
+
+
 @virtual
 async def test_the_timeout_leaves_the_rest_and_a_cancelled_call_goes_on():
-    run = await quiet(slow_shop(300))
+    run = await quiet(slow_shop(orders(300)))
     report = await run.reprocess("dead", fix=with_point, timeout=2)
     assert report.stayed == {"the 2 s of timeout= were over": 100 - report.given}
     assert "had not passed the graph" in report.problem
