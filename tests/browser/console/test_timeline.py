@@ -122,7 +122,7 @@ def test_a_day_has_yesterdays_curve_and_a_short_span_zooms_in_on_the_past(night:
     night.find(".sw-timeline").get_by_text("yesterday").wait_for()
     assert night.find(".sw-yesterday").get_attribute("d").count("L") > 100
     charts = night.tab("History")
-    charts.locator(".sw-happenings > [data-kind=edit] button").click()
+    charts.locator(".sw-happenings > [data-kind=edit] [data-do=visit]").click()
     night.answer()
     assert night.text(chosen) == "24 h"
     marked = charts.locator("[aria-label^='Errors a second']").get_attribute("aria-label")
