@@ -199,7 +199,11 @@ class AnyRun(SharedMembers):
         The console, HTTP and the commands name themselves as authors, and show refusals in their own way.
         """
         if report.refused and not actor().named:
-            say_under_the_cell(self.name, f"not changed: {'; '.join(report.refused)}", is_warning=True)
+            from streamweave_lab.engine.registry import runs  # it imports this module
+
+            is_replaced = runs().get(self.name, self) is not self and self.status().state == "stopped"
+            newer = [f'sw.runs()["{self.name}"] is the run that has replaced it'] if is_replaced else []
+            say_under_the_cell(self.name, f"not changed: {'; '.join([*report.refused, *newer])}", is_warning=True)
         return report
 
     def _keep_recent(self) -> None:

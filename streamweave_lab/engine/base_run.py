@@ -307,7 +307,7 @@ class BaseRun(Repairing, AnyRun, Run):
 
         - `concurrency` of a node that awaits, such as a Call. A lower value cancels no call, and first lets the queues
           shrink for up to 1.6 s.
-        - `timeout` of such a node. It applies to the calls that begin after the change.
+        - `timeout` of such a node. It also applies to the calls under way, and counts from the beginning of each.
         - `rate` of a Call, as calls per second or as text such as "300/min".
         - `batch` of a Call, but only if the code sets one.
         - `lag` and `idle_after` of a source or a SetTime. A watermark never goes back, so after a greater lag it

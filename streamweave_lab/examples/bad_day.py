@@ -85,6 +85,8 @@ async def ask_courier(parcel: Row) -> Row:
 
 def ask_customer(order: str) -> str:
     """Return the right postcode for an order, such as "A00005", whose customer has mistyped it."""
+    if not isinstance(order, str):
+        raise TypeError('ask_customer takes the name of an order, such as parcel["order"]')
     return [*_TOWNS][int(order[1:]) % len(_TOWNS)]
 
 
@@ -144,6 +146,8 @@ def check_sales(part: sw.Part) -> None:
 def check_correction(fix: Callable[[Row], Row]) -> None:
     """Check that `fix` sends each refused parcel to its own customer, and changes no more. Raises: AssertionError."""
     refused = [each for each in islice(_parcels(_CHECKED_DAY), _CHECKED_ITEMS) if each["postcode"] not in _TOWNS]
+    if fix(dict(refused[0])) is None:
+        raise AssertionError("Your function returns nothing. It must return the corrected parcel.")
     wrong = [each for each in refused if fix(dict(each)) != each | {"postcode": ask_customer(each["order"])}]
     if wrong:
         raise AssertionError(f"Of {len(refused)} refused orders, {len(wrong)} would not reach their customers whole.")

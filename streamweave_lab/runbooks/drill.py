@@ -21,9 +21,9 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any, ClassVar, Self
 
+from streamweave_lab.engine.repair.choice import letter_counts
 from streamweave_lab.runbooks import orders
 from streamweave_lab.runbooks.incident import Incident, check_shell
-from streamweave_lab.runbooks.letters import letters_in
 from streamweave_lab.runbooks.programs import prometheus, supervisor
 from streamweave_lab.runbooks.waiting import wait_until
 
@@ -243,7 +243,7 @@ class FireDrill:
                 raise AssertionError(
                     f"the drill's service has ended with exit code {code}:\n{self._log_tail('service')}"
                 )
-            orders.check_rows(self.folder, total, in_order=not letters_in(status))
+            orders.check_rows(self.folder, total, in_order=not letter_counts(status))
             print("No order is lost or doubled, and the count of each customer is right.")
         finally:
             self.close()

@@ -10,6 +10,7 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.connectors import JSONLines
+from streamweave_lab.engine import any_run
 from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.launch.going_back import offer_ways_back
 from streamweave_lab.testing.loop import run_virtual
@@ -471,3 +472,17 @@ def test_a_run_in_a_thread_goes_back_in_real_time_also_when_asked_over_http_firs
 
     asyncio.run(main())
     assert rows() == expected()
+
+
+def test_the_run_that_has_gone_back_is_named_to_those_who_still_hold_the_old_one(store, monkeypatch):
+    said = []
+    monkeypatch.setattr(any_run, "say_under_the_cell", lambda _run, text, **_: said.append(text))
+
+    async def main():
+        old = await ruined(shop(sw.Count("ledger")), store)
+        new = await old.go_back((await old.places())[0])
+        await old.configure(minimum=3)
+        await new.done()
+
+    run_virtual(main())
+    assert said[0].endswith('sw.runs()["shop"] is the run that has replaced it')

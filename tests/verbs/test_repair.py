@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
+import subprocess
+import sys
 from contextlib import ExitStack
 
 import pytest
@@ -122,6 +125,36 @@ async def test_a_hanging_call_is_set_aside(start, tmp_path, monkeypatch):
     assert repr(await run.set_aside("risk")) == "set aside 1 hanging call of risk; 1 item leaves by risk.error"
     await until(run.status, has("out", 8))
     await until(lambda: "call.set_aside" in [each.event for each in run.events])
+
+
+JOB = """
+import os
+import streamweave_lab as sw
+from streamweave_lab.connectors import JSONLinesFile
+
+parse = sw.Map("parse", lambda text: {"price": float(text.replace(os.environ["COMMA"], "."))})
+path = sw.Replay("prices", ["1.5", "2,5", "free"]) >> parse >> JSONLinesFile("out", "out.jsonl")
+graph = sw.Graph("job", path, parse.error >> sw.DeadLetters("dead"))
+"""
+
+
+@pytest.mark.systems
+def test_a_finished_job_names_its_letters_and_a_second_start_reprocesses_them(tmp_path):
+    def job(comma, *options):
+        words = [sys.executable, "-m", "streamweave_lab.cli.main", "run", "job.py:graph", "--log", "off", *options]
+        environment = os.environ | {"COMMA": comma}
+        done = subprocess.run(words, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
+        return done.returncode, done.stderr
+
+    (tmp_path / "job.py").write_text(JOB)
+    assert "dead has 2 dead letters; without --checkpoint they are lost" in job(";")[1]
+    (tmp_path / "out.jsonl").unlink()
+    store = "--checkpoint", "state.db"
+    assert "dead has 2 dead letters; a start with --reprocess dead tries" in job(";", *store)[1]
+    assert (job(",", "--reprocess", "dead")[0], job(",", *store, "--reprocess", "out")[0]) == (2, 2)
+    code, said = job(",", *store, "--reprocess", "dead")
+    assert (code, "reprocessed 2 dead letters of dead; 1 failed again" in said) == (0, True), said
+    assert (tmp_path / "out.jsonl").read_text().split() == ['{"price":1.5}', '{"price":2.5}']
 
 
 def test_the_commands_list_reprocess_and_discard():

@@ -24,8 +24,8 @@ from streamweave_lab.cli.options import (
 from streamweave_lab.cli.output import put_json, say
 from streamweave_lab.engine.questions.dead_letters import DeadLettersQuestion
 from streamweave_lab.engine.questions.routing import ask_run
+from streamweave_lab.engine.repair.choice import letter_counts
 from streamweave_lab.engine.verbs.table import Verb
-from streamweave_lab.operators.dead_letters.node import TRAIT
 
 _choice_options = stacked(
     click.argument("dead_letters", metavar="NAME"),
@@ -41,7 +41,7 @@ _action_options = stacked(process_options, why_option, json_option)
 def dead_letters(url: str | None, token_file: Path | None, ca: Path | None, as_json: bool) -> None:
     """List the letters of each DeadLetters node of a run, by refusing node and error."""
     run = remote_run(url, token_file, ca)
-    names = [node.name for node in run.status().nodes if TRAIT in node.traits]
+    names = letter_counts(run.status())
     with usage_errors():
         answers = [ask_run(run, DeadLettersQuestion(name)).result() for name in names]
     if as_json:

@@ -40,6 +40,7 @@ from streamweave_lab.cli.output import say
 from streamweave_lab.config.strict import verify_seconds
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.ops.logs.journal import for_journal
+from streamweave_lab.showing import how_many
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -50,6 +51,7 @@ if TYPE_CHECKING:
     from streamweave_lab.ops.logs.logs import Log
     from streamweave_lab.ops.preflight import Validation
     from streamweave_lab.state.store import Store
+    from streamweave_lab.status.document import Status
 
 
 # --- Loading and checking the graph ---
@@ -114,6 +116,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
     from streamweave_lab.cli.service.service import Headless
     from streamweave_lab.cli.service.signals import ENDING
     from streamweave_lab.cli.service.start_notes import StartNotes
+    from streamweave_lab.engine.repair.choice import why_no_dead_letters
     from streamweave_lab.ops.logs.logs import service_log
     from streamweave_lab.ops.logs.settings import VARIABLE as LOG_VARIABLE
     from streamweave_lab.ops.preflight import BusyStoreProblem, code_among
@@ -148,6 +151,8 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
         if graph is None or problems:
             is_file_wrong = file is not None and validation.config is None
             raise ConfigError(str(file if is_file_wrong else target.spec), problems, code=code_among(problems))
+        if options["reprocess"] and (problem := why_no_dead_letters(graph, options["reprocess"])):
+            raise click.UsageError(f"--reprocess: {problem}")
         # The log is JSON lines. It goes to stderr by default, except in a terminal where the user has not asked for it.
         in_terminal = sys.stderr.isatty() and LOG_VARIABLE not in os.environ
         log_source = "--log" if options["log"] else f"environment {LOG_VARIABLE}"
@@ -181,6 +186,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
             record=record_argument(options),
             go_back=go_back_argument(options),
             again=options["again"] or 0,
+            reprocess=options["reprocess"],
             command=command,
             standby=options["standby"],
             drain_warning=_drain_warning(graph, options),
@@ -193,8 +199,21 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
         atexit.register(signal.signal, number, signal.SIG_IGN)
     code = exit_code(ended_run.status(), to_end=options["to_end"])
     if not console.quiet:
+        _say_letters(ended_run.status(), has_store=store is not None)
         say(for_journal(sentence(ended_run.status()), "error" if code else "info"), err=True)
     sys.exit(code)
+
+
+def _say_letters(status: Status, *, has_store: bool) -> None:
+    """Say which dead letters an ended run has left."""
+    from streamweave_lab.engine.repair.choice import letter_counts
+
+    for name, count in letter_counts(status).items():
+        fate = (
+            f"a start with --reprocess {name} tries them again" if has_store else "without --checkpoint they are lost"
+        )
+        if count:
+            say(for_journal(f"{name} has {how_many(count, 'dead letter')}; {fate}", "warning"), err=True)
 
 
 def _own_words() -> list[str]:

@@ -57,6 +57,11 @@ run_options = stacked(
         help="Go back to the same --resume NAME once more. A restart with the same N does not.",
     ),
     click.option(
+        "--reprocess",
+        metavar="NAME",
+        help="First give the letters of this DeadLetters node to their nodes again. For a job that has finished.",
+    ),
+    click.option(
         "--go-back",
         metavar="SIZE|off",
         help="How much room the checkpoints before the last three edits may take in the store, each for a day; "
@@ -181,6 +186,8 @@ def check_options(options: dict[str, Any]) -> None:
     for name in ("on_term", "at_end"):
         if options[name] == "suspend" and not options["checkpoint"]:
             raise click.UsageError(f"--{name.replace('_', '-')} suspend needs --checkpoint, to save the state there")
+    if options["reprocess"] and (options["workers"] or options["cluster"] or not options["checkpoint"]):
+        raise click.UsageError("--reprocess needs --checkpoint, and no workers; one process can resume their state")
     _check_workers(options)
     record_argument(options)  # only to check it
     go_back_argument(options)

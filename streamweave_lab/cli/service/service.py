@@ -15,6 +15,7 @@ from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
+from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
@@ -133,6 +134,8 @@ class Headless:
     """Whether to keep the checkpoints before edits, or their greatest size."""
     again: int = 0
     """Tells this start from earlier ones with the same `resume`, which have gone back already."""
+    reprocess: str | None = None
+    """The DeadLetters node whose letters to reprocess first; only in this process."""
     command: tuple[Sequence[str], Path] | None = None
     """The words that have started this process, and its folder then."""
 
@@ -174,6 +177,7 @@ class Headless:
             with handle_signals(run, self.drain_timeout, say, self.verify, self.on_term):
                 async with self._optional_services(run), self._served(run):
                     with notifying(run):  # keeps systemd informed
+                        await self._reprocess(run, say)
                         await watch(run, run.execution.over(), progress_view(console))  # shows progress until the end
         return run
 
@@ -210,6 +214,12 @@ class Headless:
                             say(f"{run.name}: scheduler at {run.scheduler}")
                         await watch(run, run.over(), progress_view(console))
         return run
+
+    async def _reprocess(self, run: LocalRun, say: Callable[[str], None]) -> None:
+        """Call this before the run has had a turn, because one without new items would end in that."""
+        if self.reprocess is not None:
+            with acting("cli"), suppress(RunFailedError):  # the last Status reports it
+                say(f"{run.name}: {await run.reprocess(self.reprocess, timeout=inf)}")
 
     def _offer_command(self, run: LocalRun | ClusterRun) -> None:
         """Have the run answer with a command when it is asked to go back, because this process would end with it."""

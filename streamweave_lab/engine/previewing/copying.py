@@ -120,7 +120,7 @@ class Copy:
             too_slow = f"its barrier was still waiting for {slow} after {duration(seconds)}; a longer timeout= may help"
             self.ended_early = why_stuck or too_slow
         elif not self.ended_early and self.items < self._most_items:
-            quiet = f"no more items came in {duration(seconds)}"
+            quiet = f"{'only these' if self.items else 'no items'} came in {duration(seconds)}"
             self.ended_early = "all sources have ended" if self._have_sources_ended else why_stuck or quiet
 
     def _why_stuck(self) -> str:

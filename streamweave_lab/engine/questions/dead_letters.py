@@ -42,7 +42,7 @@ class DeadLettersQuestion(NodeQuestion[Letters]):
         sink, texts = Choice(self.node).letters_in(run), run.events.texts
         if not sink._count():  # it may not be open yet
             return Letters(self.node)
-        why_late: dict[str, Callable[[Failure[Any]], str]] = {}
+        why_late: dict[str, Callable[[Failure[Any]], object]] = {}
 
         def is_late(failure: Failure[Any]) -> bool:
             if failure.node not in why_late:

@@ -13,11 +13,12 @@ from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import condition_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.dead_letters.groups import error_name
+from streamweave_lab.operators.dead_letters.node import TRAIT, DeadLetters
 from streamweave_lab.showing import did_you_mean, how_many, show, some_of
+from streamweave_lab.status.document import Status
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
-    from streamweave_lab.operators.dead_letters.node import DeadLetters
 
 Where = Expression | Callable[[Any], object]
 
@@ -66,6 +67,11 @@ class Choice:
             kinds = some_of([f"{error} of {node}" for node, error in groups], 5)
             return Chosen(numbers, f"none was chosen among its letters, which are {kinds}")
         return Chosen(numbers, None)
+
+
+def letter_counts(status: Status) -> dict[str, int]:
+    """Return how many letters each DeadLetters node has."""
+    return {node.name: node.state_keys or 0 for node in status.nodes if TRAIT in node.traits}
 
 
 def why_no_dead_letters(graph: Graph, name: object) -> str | None:

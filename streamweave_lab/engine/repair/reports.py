@@ -7,7 +7,8 @@ from dataclasses import dataclass, field
 
 from streamweave_lab.showing import how_many
 
-INSIST = "late=True sends them anyway, as late items"
+RECOUNT = "to count them, go back to before they were refused, or start anew"
+INSIST = f"{RECOUNT}; late=True sends them anyway, as late items"
 
 
 @dataclass(frozen=True, repr=False)

@@ -193,11 +193,11 @@ class _Reprocessing:
         for letter in letters:
             if why := self._why_unfit(letter, way.port, own_classes):
                 self._stayed[why] += 1
-            elif (why := why_late(letter.failure)) and not self._order.late:
-                self._stayed[why] += 1
-                self._late += 1
+            elif (late := why_late(letter.failure)) and not (self._order.late and late.can_go):
+                self._stayed[late.clause] += 1
+                self._late += late.can_go
             else:
-                self._sent_late += bool(why)
+                self._sent_late += bool(late)
                 given.append(letter)
         self._sink._remove([each.number for each in given])
         self._put(channel, given)

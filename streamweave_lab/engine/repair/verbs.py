@@ -90,7 +90,8 @@ class Repairing:
         - `where` chooses by the item. It is a condition such as `sw.col("shop") == "a"`, or a function.
         - `fix` gets a copy of each item, and returns what the node shall get. If it raises, the letter stays.
         - `late=True` also sends items whose window has closed. They go as late items do: by the port `late`, or dropped
-          and counted. Without it they stay, and so do all that a `SetTime` must still date for a window.
+          and counted. Without it they stay, and so do all that a `SetTime` must still date for a window. Items always
+          stay if the end of an earlier run has sent their window early, because they would replace its result.
         - After `timeout` seconds, the letters stay that have not been given yet.
 
         The items mix with the new ones, and count as sent on the node's input edge. This returns when they have passed

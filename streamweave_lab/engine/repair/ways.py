@@ -7,10 +7,12 @@ if, at that watermark, the next node that goes by event time has closed the wind
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.engine.core.channel import Channel
+from streamweave_lab.engine.repair.reports import RECOUNT
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.port import Edge
@@ -19,6 +21,7 @@ from streamweave_lab.graph.walks import STOP, edges_after, time_origins
 from streamweave_lab.operators.windows.late_rule import LateRule, late_rule_of
 
 if TYPE_CHECKING:
+    from streamweave_lab.engine.core.runners.node import NodeRunner
     from streamweave_lab.engine.execution import Execution
 
 _SIDE_PORTS = ("error", "late")
@@ -27,6 +30,33 @@ _SIDE_PORTS = ("error", "late")
 def whole_graph(run: Execution) -> Graph:
     """Return the user's graph, of which a shard runs only a part."""
     return run.graph._whole or run.graph
+
+
+class Late(NamedTuple):
+    """Why a letter is too late."""
+
+    clause: str
+    can_go: bool = True
+    """Whether the graph would treat it as a late item. If not, it would spoil a result, and so it always stays."""
+
+
+class _Judge:
+    """What a node that goes by event time has closed, when letters follow `watermark`. On a shard it may not run."""
+
+    def __init__(self, name: str, rule: LateRule, watermark: float, runner: NodeRunner | None) -> None:
+        self._name = name
+        # The other inputs of a node may have moved it on while this one was idle.
+        self._limits = [(rule, watermark if runner is None else max(watermark, runner.frontier))]
+        if runner is not None and rule.allowed_lateness:  # more lateness than before a resume opens no window again
+            self._limits.append((replace(rule, allowed_lateness=0.0), runner.promised))
+
+    def why_late(self, time: float, sent_up_to: float) -> Late | None:
+        if any(time < frontier and rule.closes(time)[0] <= frontier for rule, frontier in self._limits):
+            return Late(f"they would be late in {self._name}")
+        if time <= sent_up_to:
+            sent = f"{self._name} sent their windows when the earlier run ended"
+            return Late(f"{sent}, and a second result would have only them; {RECOUNT}", can_go=False)
+        return None
 
 
 class Way:
@@ -54,26 +84,24 @@ class Way:
                 return channel
         return f"the input of {self._node} has ended; {AFTER_THE_END}"
 
-    def why_late(self) -> Callable[[Failure[Any]], str]:
-        """Return a function that says why a letter would be late now; "" if it is on time. Use it at once."""
-        by_name, watermark, sent_up_to = self._run.core.by_name, self._watermark(), self._sent_at_last_end()
-        # The other inputs of a node may have moved it on while this one was idle.
-        closed = [
-            (f"they would be late in {name}", rule, max(watermark, by_name[name].frontier if name in by_name else -inf))
-            for name, rule in self._judges.items()
-        ]
+    def why_late(self) -> Callable[[Failure[Any]], Late | None]:
+        """Return a function that says why a letter would be late now; None if it is on time. Use it at once."""
+        watermark, sent_up_to = self._watermark(), self._sent_at_last_end()
+        by_name = self._run.core.by_name
+        judges = [_Judge(name, rule, watermark, by_name.get(name)) for name, rule in self._judges.items()]
         unknown = [
-            f"they may be late in {judge}, and only {setter} will give them their event times"
+            Late(f"they may be late in {judge}, and only {setter} will give them their event times")
             for setter, judge in self._new_times.items()
             if setter not in by_name or by_name[setter].promised > -inf
         ]
 
-        def why(failure: Failure[Any]) -> str:
-            if (time := failure.time) is not None and -inf < time < inf:  # else the node will refuse it
-                for clause, rule, frontier in closed:
-                    if time <= sent_up_to or (time < frontier and rule.closes(time)[0] <= frontier):
-                        return clause
-            return unknown[0] if unknown else ""
+        def why(failure: Failure[Any]) -> Late | None:
+            time = failure.time
+            if time is not None and -inf < time < inf:  # else the node will refuse it
+                found = [each.why_late(time, sent_up_to) for each in judges]
+                if late := min(filter(None, found), key=lambda each: each.can_go, default=None):
+                    return late
+            return unknown[0] if unknown else None
 
         return why
 
@@ -92,7 +120,8 @@ class Way:
         resume = self._run.resume_from
         if resume is None or not resume.closed:
             return -inf
-        return max((float(each.marks.get("promised", -inf)) for each in resume.kept.values()), default=-inf)
+        marks = (each.marks.get(name, -inf) for each in resume.kept.values() for name in ("promised", "newest"))
+        return max(map(float, marks), default=-inf)
 
 
 AFTER_THE_END = (

@@ -192,7 +192,7 @@ def fate_of_keyed_rows(sink: DestinationSink, rows: str, *, takes_times_back: bo
     when = f"when its key ({', '.join(facts_of(sink).replaces_by)}) comes again"
     if sink._removes_rows():
         when += ", whatever its event time" if takes_times_back else " with an event time that is not earlier"
-    return f"keeps {rows}, and replaces each {when}; the others stay"
+    return f"keeps {rows}, and replaces each {when}; the others stay, even if they are wrong"
 
 
 def _effect_on_removed_node(node: str) -> Effect:

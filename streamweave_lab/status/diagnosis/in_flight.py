@@ -98,4 +98,6 @@ def waiting_drain(ahead: WorkAhead, seconds: float, timeout: float | None) -> Wa
 
 def _wait_text(barrier_name: str, ahead: WorkAhead) -> str:
     items = how_many(ahead.items, "item")
+    if ahead.seconds < 0.05:  # its earlier calls were quick, so they say nothing about this wait
+        return f"{barrier_name} waits at {ahead.node}, behind {items}"
     return f"{barrier_name} waits at {ahead.node}, which needs about {duration(ahead.seconds)} for {items}"

@@ -294,11 +294,11 @@ async def test_functions_that_change_their_items_in_place_reach_neither_the_run_
 async def test_a_quiet_run_answers_with_what_came() -> None:
     run = await after_five(shop(large(), source=orders(every=10)))
     p = await run.preview({"minimum": 40}, timeout=4)
-    assert (p.items, p.summary) == (0, "No item was tried, because no more items came in 2.0 s.")
+    assert (p.items, p.summary) == (0, "No item was tried, because no items came in 2.0 s.")
     assert "ledger" not in repr(p)
     p = await run.preview({"minimum": 40}, timeout=20)
     assert (p["ledger"].removed, p.complete) == ([ORDERS[1]], True)
-    assert p.summary.endswith("It ended early, because no more items came in 10 s.")
+    assert p.summary.endswith("It ended early, because only these came in 10 s.")
 
 
 @real

@@ -232,7 +232,7 @@ async def test_after_a_drain_the_letters_of_the_windows_that_it_has_sent_are_lat
     rows = orders(50)
     await (await quiet(shop(rows, strict, totals()), store=tmp_path)).drain()
     run = shop(rows, lenient, totals()).start(store=tmp_path, resume=True)
-    assert (await run.reprocess("dead")).late == 17
+    assert [*(await run.reprocess("dead")).stayed.values()] == [17]
 
 
 # --- Letters without a way back ---
