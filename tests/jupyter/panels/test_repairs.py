@@ -19,12 +19,14 @@ PRICES = ["1", "2,5", "3", None, "4,5"]
 
 class Page:
     def __init__(self, run):
-        self.answers, self.ids, self.new_runs = asyncio.Queue(), count(), []
+        self.answers, self.ids, self.new_runs, self.queued = asyncio.Queue(), count(), [], []
         given = run, asyncio.get_running_loop(), self.receive
         self.services = Repairs(*given, self.new_runs.append), Settings(*given)
 
     def receive(self, content):
-        if content["stage"] != "queued":
+        if content["stage"] == "queued":
+            self.queued.append(content["answer"])
+        else:
             self.answers.put_nowait(json.loads(json.dumps(content, allow_nan=False)))
 
     def send(self, verb, **fields):
@@ -79,6 +81,23 @@ def test_no_click_starts_a_drained_run_or_one_without_a_store(tmp_path, has_stor
         await (run.drain() if has_store else run.done())
         assert "has ended, so it cannot be repaired" in (await Page(run).ask("reprocess"))["reason"]
         assert sw.runs()["shop"] is run
+
+    asyncio.run(main())
+
+
+def test_a_request_is_queued_at_once_and_refused_if_its_run_cannot_be_started_again(tmp_path):
+    kept = [shop(float).run_to_end(store=tmp_path)]
+
+    async def main():
+        page = Page(kept[0])
+        assert "has ended, so it cannot be repaired" in (await page.ask("reprocess"))["reason"]
+        for service in page.services:
+            service.end()  # as a console does
+        kept.clear()
+        gc.collect()
+        page.send("reprocess")
+        assert page.queued == ["0", "1"]
+        assert "no variable has it" in (await page.answers.get())["reason"]
 
     asyncio.run(main())
 
