@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from streamweave_lab.showing import how_many
 
 RECOUNT = "to count them, go back to before they were refused, or start anew"
-INSIST = f"{RECOUNT}; late=True sends them anyway, as late items"
+INSIST = "late=True sends them anyway, as late items"
 
 
 @dataclass(frozen=True, repr=False)
@@ -41,6 +41,8 @@ class Reprocessed:
         if self.sent_late:
             clauses.append(f"{self.sent_late:,} went as late items")
         clauses += [f"{count:,} stayed: {why}" for why, count in self.stayed.items()]
+        if self.late and not any(why.endswith(RECOUNT) for why in self.stayed):  # once is enough
+            clauses.append(RECOUNT)
         if self.late:
             clauses.append(INSIST)
         if self.problem:

@@ -174,4 +174,5 @@ async def _repair(run: BaseRun, order: Order[R]) -> R:
 
 def _check_active(run: BaseRun) -> None:
     if run.settled:
-        raise StateError(f"run {run.name!r} has ended, so it cannot be repaired; {AFTER_THE_END}")
+        remedy = AFTER_THE_END if run._has_store else "it had no store, so start it anew, or read the letters' `items`"
+        raise StateError(f"run {run.name!r} has ended, so it cannot be repaired; {remedy}")

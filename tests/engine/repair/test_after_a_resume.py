@@ -43,7 +43,10 @@ async def test_even_if_the_user_insists_no_letter_replaces_a_window_that_the_end
         path = source >> parse >> counts() >> sw.Latest("out", key="start")
         return sw.Graph("shop", path, parse.error >> sw.DeadLetters("dead"))
 
-    await graph(strict).start(store=tmp_path).done()
+    ended = graph(strict).start(store=tmp_path)
+    await ended.done()
+    with pytest.raises(sw.errors.StateError, match=r"has ended.*resume=True"):
+        await ended.reprocess("dead")
     for _ in range(2):
         run = graph(lenient).start(store=tmp_path, resume=True)
         report = await run.reprocess("dead", late=True)

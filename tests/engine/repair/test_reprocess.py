@@ -141,7 +141,7 @@ async def test_wrong_arguments_are_refused_before_anything_happens():
         with pytest.raises(TypeError, match=f"{next(iter(wrong))}= takes"):
             await run.reprocess("dead", **wrong)
     await run.stop()
-    with pytest.raises(StateError, match=r"has ended.*resume=True"):
+    with pytest.raises(StateError, match=r"has ended.*no store"):
         run.ask("discard", "dead").result()
 
 
