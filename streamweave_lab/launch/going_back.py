@@ -40,7 +40,6 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.base_run import BaseRun
 
 T = TypeVar("T")
-R = TypeVar("R", bound="BaseRun")
 
 Command = Callable[[str, bool], str]
 """Returns the command line that goes back to a place, given its name and whether the user insists."""
@@ -48,12 +47,10 @@ Command = Callable[[str, bool], str]
 _INSIST = "pass allow_changed=True to go back all the same"
 
 
-def offer_ways_back(run: R, store: Store | None, command: Command | None = None, stated: Config | None = None) -> R:
-    """Let a run with a store go back, and return it. A service has a `command`, which reads the `stated` settings."""
+def offer_ways_back(run: BaseRun, store: Store, command: Command | None = None, stated: Config | None = None) -> None:
+    """Let a run with a store go back. A service has a `command`, which reads the `stated` settings."""
     parts: Any = run._parts
-    if store is not None:
-        parts.ways_back = StoredWaysBack(run.graph, parts, store, command, stated)
-    return run
+    parts.ways_back = StoredWaysBack(run.graph, parts, store, command, stated)
 
 
 def places_in(store: Store, graph: str) -> Places:

@@ -15,7 +15,6 @@ from streamweave_lab.engine.readings.read_losses import read_all_losses, warn_of
 from streamweave_lab.engine.reconfigure.fitting import config_for_start
 from streamweave_lab.engine.resuming.resume import CheckpointOptions, resume_choice
 from streamweave_lab.engine.starting.given_store import given_store
-from streamweave_lab.launch.going_back import offer_ways_back
 from streamweave_lab.launch.resume import find_resume
 from streamweave_lab.platforms import in_kernel
 from streamweave_lab.status.losses import leftovers_text
@@ -68,7 +67,7 @@ def start(
             may_hand_over=True,  # `resume=True` needs no store: the earlier run can pass its state on in memory
         )
         here = start_on_one_loop(graph, config, host=host, replace=replace, checkpointing=checkpointing)
-        return offer_ways_back(here, store)
+        return _with_ways_back(here, store)
 
     from streamweave_lab.cluster.plan.spread import check_numbers
     from streamweave_lab.cluster.start import start_on_workers
@@ -89,7 +88,15 @@ def start(
         record=record,
         go_back=go_back,
     )
-    return offer_ways_back(on_workers, store)
+    return _with_ways_back(on_workers, store)
+
+
+def _with_ways_back(run: LocalRun | ClusterRun, store: Store | None) -> LocalRun | ClusterRun:
+    if store is not None:
+        from streamweave_lab.launch.going_back import offer_ways_back  # a run without a store is spared its imports
+
+        offer_ways_back(run, store)
+    return run
 
 
 def run_to_end(
