@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.launch.types import Checkpoint, Cluster, ClusterRun, LocalRun, ShardedRun, Trace
     from streamweave_lab.state.find_store import StoreOrPlace
+    from streamweave_lab.state.store import Store
 
 
 @noting_start

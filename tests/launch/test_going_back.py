@@ -411,7 +411,8 @@ def test_a_service_gives_its_command_and_reads_its_file_for_a_savepoint(store, t
     stated = graph.config_class.load(file)
 
     async def main():
-        run = offer_ways_back(graph.start(stated, store=store), store, lambda name, _: f"run --resume {name}", stated)
+        run = graph.start(stated, store=store)
+        offer_ways_back(run, store, lambda name, _: f"run --resume {name}", stated)
         await asyncio.sleep(1.5)
         await run.savepoint("good")
         plan = await run.plan_going_back("good")
