@@ -28,7 +28,7 @@ from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import sources_before
 from streamweave_lab.state.savepoint_returns import given_up_by, returns_of
-from streamweave_lab.state.savepoints import RESTORED, has_savepoint
+from streamweave_lab.state.savepoints import KEPT_PREFIX, RESTORED, has_savepoint
 from streamweave_lab.state.store import Checkpoint, Store
 
 
@@ -56,7 +56,8 @@ class WayBack:
     def events(self) -> Iterator[tuple[str, str, str, str | None]]:
         """Yield the name, message, level and node of each event that must come before anything is changed."""
         again = " again" if self.earlier_returns else ""
-        message = f"going back{again} to savepoint {self.name!r}: all work since then is given up"
+        place = "the checkpoint before an edit" if self.name.startswith(KEPT_PREFIX) else f"savepoint {self.name!r}"
+        message = f"going back{again} to {place}: all work since then is given up"
         yield "run.going_back", message, "warning", None
         for effect in self.effects:
             level = "info" if effect.is_harmless else "warning"

@@ -14,6 +14,7 @@ import { keepersOf } from "./waiting.js";
 
 const AFTER_THE_END =
   "The run has ended. To repair it, start it again with resume=True, and call run.reprocess in the same cell.";
+const WITHOUT_STORE = "The run has ended, and had no store from which it could be resumed and repaired.";
 const RESUMES = "The run has finished. A repair resumes it from its store, with the code that it had.";
 const AS_LATE_ITEMS =
   "If you send them anyway, those whose window has closed go as late items do: by the port late, or dropped and counted.";
@@ -116,7 +117,8 @@ function keeperPart(link: Link, keeper: string, all: Chosen, write: Writer): Par
       card.show(group);
     }
     offer(forAll, canRepairLetters(store) && groups.length > 1);
-    setText(ended, canRepairLetters(store) ? RESUMES : AFTER_THE_END);
+    const advice = store.live.kept ? AFTER_THE_END : WITHOUT_STORE;
+    setText(ended, canRepairLetters(store) ? RESUMES : advice);
     setVisible(ended, store.ended && !store.recorded && groups.length > 0);
     dialogs.update();
   };
