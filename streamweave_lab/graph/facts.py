@@ -111,6 +111,8 @@ class Facts(NamedTuple):
     """Whether each result is the newest version of a value that is never final, such as a total so far."""
     aggregates: object = None
     """The fold or function with which it combines several items into a result, if it does."""
+    converts_aggregates: bool = False
+    """Whether it is a `HasAggregates`, whose saved state can be converted for other named aggregates."""
     unique: object = None
     """The reader of the value by which an item replaces an earlier one of its key, in a ranking."""
     matches_keys: bool = False

@@ -179,6 +179,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, KeyedOnColumns, SendsRunningRes
             columns=self._row_layout.names if self._row_layout else None,
             multiplies=False,
             aggregates=self._fold or self._f,
+            converts_aggregates=True,
             sends_versions=True,
             lineage="running",
             by_arrival=goes_by_arrival(self._fold),

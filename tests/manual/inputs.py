@@ -51,7 +51,7 @@ def output_of(node):
     """Return what a sink or a TopK of an ended run has got, as a list."""
     if isinstance(node, sw.Count):
         return [None] * node.count
-    if isinstance(node, sw.Collect):
+    if isinstance(node, sw.Collect | sw.DeadLetters):
         return node.items
     if isinstance(node, sw.Latest):
         return [*node.items.items()]

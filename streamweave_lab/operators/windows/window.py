@@ -349,6 +349,7 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Wa
             columns=self._options.layout.names if self._options.layout else None,
             resends=self._options.resends,
             aggregates=how,
+            converts_aggregates=True,
             lineage="windows",
             refuses_own=(Pane,),
             by_arrival=isinstance(self._size, Counting) or goes_by_arrival(how),

@@ -12,20 +12,21 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from math import inf
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeGuard
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.made_with import MARK, aggregate_kinds, marks_of
 from streamweave_lab.errors import StateError, user_failure
+from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.grouping import grouped
-from streamweave_lab.operators.windows.folds.several import HasAggregates
 from streamweave_lab.showing import instant, show
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.runners.node import NodeRunner
+    from streamweave_lab.operators.windows.folds.several import HasAggregates
 
 AGGREGATES = "aggregates"
 """The key in a snapshot's marks of its edits, each as a plain tuple."""
@@ -42,12 +43,16 @@ class _Edit(NamedTuple):
     """Windows that start from then on have all their items in it. None for a Reduce, and for windows by number."""
 
 
+def _converts(node: Node | None) -> TypeGuard[HasAggregates]:
+    return node is not None and declared_facts(node).converts_aggregates
+
+
 def with_todays_aggregates(node: Node | None, saved: NodeSnapshot) -> NodeSnapshot:
     """Return a snapshot whose state has the named aggregates that the node has now, if it can be converted.
 
     Otherwise it is returned as it is, and `check_made_with` refuses it. Raises: StateError.
     """
-    if not isinstance(node, HasAggregates) or saved.state is None:
+    if not _converts(node) or saved.state is None:
         return saved
     argument, before = node._aggregates_argument, saved.marks.get(MARK, {})
     old = aggregate_kinds(before, argument)
@@ -111,7 +116,7 @@ def edits_of_all(shards: Iterable[NodeSnapshot]) -> list[_Edit]:
 def report_aggregates(runner: NodeRunner, kept: NodeSnapshot) -> None:
     """Say what has become of the aggregates of a node, and have it remember those that are incomplete."""
     node = runner.node
-    if not isinstance(node, HasAggregates):
+    if not _converts(node):
         return
     added = (each for each in _edits_in(kept.marks) if each.what != "removed")
     node._added_aggregates = {each.name: tuple(each._replace(what="added earlier")) for each in added}
@@ -121,13 +126,13 @@ def report_aggregates(runner: NodeRunner, kept: NodeSnapshot) -> None:
 
 def aggregate_marks(node: Node) -> dict[str, Any]:
     """Return the mark for a snapshot; nothing if all aggregates have been there from the beginning."""
-    added = node._added_aggregates if isinstance(node, HasAggregates) else None
+    added = node._added_aggregates if _converts(node) else None
     return {AGGREGATES: [*added.values()]} if added else {}
 
 
 def sentences_on_aggregates(node: Node, kept: NodeSnapshot) -> Iterator[tuple[str, bool]]:
     """Yield a sentence for each added or removed aggregate, and whether it is a warning or only a reminder."""
-    if not isinstance(node, HasAggregates):
+    if not _converts(node):
         return
     for edit in _edits_in(kept.marks):
         subject = f"{node.name}: the aggregate {show(edit.name, 80)}"
