@@ -395,7 +395,12 @@ def _new_sessions(world: World) -> None:
 
 @cause()
 async def keys_that_are_never_forgotten(world: World, _: Process) -> None:
-    _branch(world, lambda: sw.Deduplicate("branch", _session, inf))
+    def paths(nodes: Any) -> list[Any]:
+        step, count = nodes[world.service.step], sw.Count("branched")
+        # It gets each item too, or it would rightly be found dry when no session is new any more.
+        return [step >> sw.Deduplicate("branch", _session, inf) >> count, step >> count]
+
+    world.adapt = paths
     _new_sessions(world)
 
 

@@ -15,6 +15,8 @@ import shutil
 
 from streamweave_lab.runbooks.cluster_drill import ClusterDrill
 from streamweave_lab.runbooks.drill import FireDrill
+from streamweave_lab.status.document import Status
+from streamweave_lab.status.shards.parts import broken_parts
 
 
 async def a_damaged_checkpoint() -> FireDrill:
@@ -56,7 +58,13 @@ async def the_store_cannot_be_reached() -> FireDrill:
     await drill.end("database", how="SIGINT")  # sends the signal, and waits until the server has ended
     await drill.event("checkpoint.failed")
     await drill.alert("StreamweaveNotReady")
+    # Until the coordinator has tried the store itself, only the worker's link is known to be broken.
+    await drill.incident.until("no process reaches the store", _is_store_blamed)
     return drill.with_parameters(repair_command=drill.command("start", "database"))
+
+
+def _is_store_blamed(status: Status) -> bool:
+    return [part.role for part in broken_parts(status)] == ["store"]
 
 
 async def the_disk_is_full() -> FireDrill:

@@ -55,6 +55,10 @@ class Gap:
         """Whether a long gap with many missing items follows a steady past."""
         return self.is_long and self.was_steady and self.misses_many
 
+    def allows(self, seconds: float) -> bool:
+        """Return whether chance could explain a gap of this length."""
+        return seconds < max(_LEAST_SECONDS, _TIMES_LONGEST * self.longest) or self.rate * seconds < _MISSING_ITEMS
+
     def follow(self, at: float, count: float) -> None:
         """Note the counter."""
         if count == self._count:

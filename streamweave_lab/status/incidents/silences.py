@@ -26,6 +26,8 @@ class Silences:
         self._gaps: dict[str, Gap] = {}
         self._by_input: dict[str, Gap] = {}
         """By sink: its gap, on a clock that counts the items of its sources."""
+        self._starved_at: dict[str, float] = {}
+        """By sink: when one of its sources was last seen silent."""
         self._inherited: dict[str, tuple[float, float]] = {}
         self._moved: dict[str, tuple[int, float]] = {}
         """By edge: its items, and when they last grew."""
@@ -111,6 +113,10 @@ class Silences:
         gap = self._follow(look, node.name, received)
         by_input = self._by_input.setdefault(node.name, Gap(offered, received))
         by_input.follow(offered, received)
+        if any(each.name in look.silent for each in sources):
+            self._starved_at[node.name] = look.steady_at
+        elif not by_input.rate and gap.allows(look.steady_at - self._starved_at.get(node.name, -inf)):
+            return  # the run began in a silence, which has only just ended
         began = gap.began
         if by_input.rate and not by_input.misses_many:  # less input explains it, which counts only if none comes
             began = max((look.silent[each.name] for each in sources if each.name in look.silent), default=inf)
