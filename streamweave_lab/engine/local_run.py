@@ -402,7 +402,7 @@ class LocalRun(BaseRun):
         - Your functions run again for each version, in another thread. What they change outside their node, such as a
           global set, changes for the run too.
         - The preview stops before a Call and any other async node, and shows what that would get. With `calls=True`
-          both versions really make the calls, beside the run's own and its rate.
+          both versions really make the calls, in addition to the run's own calls and its rate.
         - An edited graph takes over the state and the settings as a resume with `allow_changed=True` would. It cannot
           have a new source. Of an edited source, only `time=` and `lag=` count.
         - The preview waits for items for half of `timeout`, and the versions get the rest, but at least a second.

@@ -96,10 +96,11 @@ class Run(BasicRun, SharedMembers, Protocol):
     `status()` describes the run. Methods that act are verbs: coroutines that return a frozen report. `ask(verb)` does
     the same from any thread, and returns a future of the report.
 
-    Every run of this package also has `advice`, `debug`, `describe`, `dropped`, `events`, `explain`, `failure`,
-    `history`, `hot_keys`, `incidents`, `lateness`, `mute`, `preview`, `profile`, `raise_failure`, `report`,
-    `savepoint`, `state_of`, `try_advice`, `tune`, `unmute` and `run["node"]`, as `LocalRun` describes them. Type
-    checkers see these here, but a class of your own needs none of them.
+    Every run of this package also has `advice`, `dead_letters`, `debug`, `describe`, `discard`, `dropped`, `events`,
+    `explain`, `failure`, `go_back`, `history`, `hot_keys`, `incidents`, `lateness`, `mute`, `places`,
+    `plan_going_back`, `preview`, `profile`, `raise_failure`, `report`, `reprocess`, `savepoint`, `set_aside`,
+    `state_of`, `try_advice`, `tune`, `unmute` and `run["node"]`, as `LocalRun` describes them. Type checkers see these
+    here, but a class of your own needs none of them.
     """
 
 

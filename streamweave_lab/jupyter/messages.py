@@ -290,7 +290,7 @@ class RunEvent(TypedDict):
     change: NotRequired[str]
     """Of a change of the configuration or the code: what has changed."""
     action: NotRequired[str]
-    """Of a repair, which is no edit: a word for it, such as "reprocess"."""
+    """The word for a repair, such as "reprocess". Other events have none."""
 
 
 class Config(TypedDict):

@@ -112,7 +112,10 @@ def copy_checkpoint(
 def kept_checkpoints(store: Store, graph: str) -> list[KeptCheckpoint]:
     """Return the kept checkpoints whose day is not over, the newest first. Raises: StateError."""
     stored = kept_names(store, graph)
-    listed = _listed(store, graph) if stored else []
+    return _usable(_listed(store, graph), stored) if stored else []
+
+
+def _usable(listed: list[KeptCheckpoint], stored: Collection[str]) -> list[KeptCheckpoint]:
     return [each for each in listed if each.name in stored and each.kept_until > SYSTEM_CLOCK.wall()]
 
 
@@ -126,12 +129,13 @@ def tidy(
     stored = kept_names(store, graph)
     if not stored:
         return [], []
-    wanted = _with_new(kept_checkpoints(store, graph), new)
+    listed = _listed(store, graph)
+    wanted = _with_new(_usable(listed, stored), new)
     wanted = sorted(wanted, key=lambda each: each.name, reverse=True)[: KEPT_EDITS if limit else 0]
     staying = list(wanted)
     while sum(each.bytes for each in staying) > limit:
         staying.pop()
-    if staying != _listed(store, graph):
+    if staying != listed:
         write_note(store, graph, _TOPIC, {"version": _VERSION, "all": [asdict(each) for each in staying]})
     for name in set(stored) - {each.name for each in staying} - set(spared):
         erase(store, graph, name)

@@ -190,7 +190,7 @@ import time
 import streamweave_lab as sw
 
 def score(n):
-    time.sleep(600 if n == 3 else 0)
+    time.sleep(600 if n == 3 else 0)  # the call that hangs
     return n
 
 risk = sw.Call("risk", score)

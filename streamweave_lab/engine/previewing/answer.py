@@ -45,7 +45,7 @@ class RowTexts:
 
 @dataclass(frozen=True)
 class SinkPreview:
-    """What one sink would get: `before` without the change, and `after` with it.
+    """The rows that one sink would get: `before` without the change, and `after` with it.
 
     In the run's process, the lists have all items as they are. For an attached run they have the first 50 as redacted
     texts, and `rows["after"].count` says how many there are.
@@ -86,7 +86,7 @@ class SinkPreview:
 
     @property
     def differs(self) -> bool:
-        """Whether a row is added, removed or changed. Another order alone is no difference."""
+        """Whether a row is added, removed or changed. The order of the rows does not count."""
         return any(map(self._count, ("added", "removed", "changed_to")))
 
     def with_items(self, items: dict[str, list[Any]]) -> SinkPreview:
@@ -178,11 +178,11 @@ def _table_row(tag: str, cells: list[str], color: str = "transparent") -> str:
 
 @dataclass(frozen=True, repr=False)
 class Preview:
-    """What a change would do to the next items of a run. `preview["ledger"]` has the rows of that sink."""
+    """The effect of a change on the next items of a run. `preview["ledger"]` has the rows of that sink."""
 
     graph: str
     changes: tuple[str, ...]
-    """What was changed, such as "minimum: 10 → 40"."""
+    """The changes, such as "minimum: 10 → 40"."""
     summary: str
     items: int = 0
     """How many items both versions have got, from all sources together."""

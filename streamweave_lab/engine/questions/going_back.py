@@ -73,7 +73,7 @@ class Places(_Printed):
 
 @dataclass(frozen=True)
 class Fate:
-    """What going back means for one source or sink."""
+    """The effect of going back on one source or sink."""
 
     node: str
     sentence: str
@@ -84,7 +84,7 @@ class Fate:
 
 @dataclass(frozen=True, repr=False)
 class GoingBack(_Printed):
-    """What going back to a place would do. Nothing has changed yet."""
+    """The plan for going back to a place. Nothing has changed yet."""
 
     place: Place
     sources: tuple[Fate, ...] = ()
@@ -94,7 +94,7 @@ class GoingBack(_Printed):
     changes: tuple[str, ...] = ()
     """How they differ from the present ones, such as "minimum: 40 → 5"."""
     notes: tuple[str, ...] = ()
-    """What else the user should know."""
+    """Further remarks for the user."""
     refused: tuple[str, ...] = ()
     """Why the run cannot go back there; nothing if it can."""
     can_insist: bool = False
@@ -185,7 +185,7 @@ class PlacesQuestion(BackQuestion[Places]):
 
 @dataclass(frozen=True)
 class GoingBackQuestion(BackQuestion[GoingBack]):
-    """What going back to a place would do, and whether it is refused. Nothing changes.
+    """The plan for going back to a place, or the reasons for a refusal. Nothing changes.
 
     `place` is a name from GET /places. `allow_changed` accepts lost items, doubled rows and nodes that begin empty.
     """

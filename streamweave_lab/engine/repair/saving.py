@@ -1,4 +1,4 @@
-"""What the verbs for dead letters share: they also work in a paused run, and they save what they have done."""
+"""Helpers that let `reprocess` and `discard` work in a paused run, and save their result in a checkpoint."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The verbs that repair a run, for the runs that this process has started.
+"""The repair verbs of a run that this process has started.
 
 Each checks its arguments, and makes an *order* of them. A run on one loop carries the order out itself. A run on
 workers sends it to the shards of its node, and adds up their reports.
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class Report(Protocol):
-    """What an order has done. Those of several shards can be added."""
+    """The result of an order. The reports of several shards can be added up."""
 
     @property
     def message(self) -> str:

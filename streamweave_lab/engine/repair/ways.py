@@ -41,7 +41,7 @@ class Late(NamedTuple):
 
 
 class _Judge:
-    """What a node that goes by event time has closed, when letters follow `watermark`. On a shard it may not run."""
+    """Decides whether a letter behind `watermark` is late in one node. `runner` is None if another shard has it."""
 
     def __init__(self, name: str, rule: LateRule, watermark: float, runner: NodeRunner | None) -> None:
         self._name = name

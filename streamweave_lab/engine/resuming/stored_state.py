@@ -117,7 +117,7 @@ class WholeState:
 
 
 def decoded_snapshot(checkpoint: Checkpoint, name: str, node: Node | None) -> NodeSnapshot:
-    """Decode the snapshot of a node, for the aggregates that it has now. Raises: StateError.
+    """Decode the snapshot of a node, and convert it to the node's present aggregates. Raises: StateError.
 
     `node` is None for the end of an edge between shards.
     """

@@ -201,7 +201,7 @@ class StartOptions:
         return resume
 
     def _add_edit_keeper(self, run: LocalRun) -> None:
-        """Let a run with a store keep the checkpoints before its edits. One of `run_to_end` only deletes old ones."""
+        """Let a run with a store keep the checkpoints before its edits. `run_to_end` only deletes expired ones."""
         writer, go_back = run.checkpoints, self.checkpointing.go_back
         if not isinstance(writer, StoreWriter):
             return

@@ -376,10 +376,7 @@ async def operations(api: Api, _: Request) -> Response:
     documents = []
     for each in reversed(api.operations.by_id.values()):
         document = each.document(status)
-        if each.verb in (
-            "tap",
-            "preview",
-        ):  # their results have items; encoding many would hold up the probes
+        if each.verb in ("tap", "preview"):  # their results have items; encoding many would hold up the probes
             document["result"] = None
         documents.append(document)
     return _json_response({"operations": documents})

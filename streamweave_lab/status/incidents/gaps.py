@@ -35,9 +35,13 @@ class Gap:
         return self._items / self._seconds if self._seconds else 0.0
 
     @property
+    def _long_seconds(self) -> float:
+        return max(_LEAST_SECONDS, _TIMES_LONGEST * self.longest)
+
+    @property
     def is_long(self) -> bool:
         """Whether the present gap is far longer than the earlier ones."""
-        return self.seconds >= max(_LEAST_SECONDS, _TIMES_LONGEST * self.longest) and not self.is_accepted
+        return self.seconds >= self._long_seconds and not self.is_accepted
 
     @property
     def was_steady(self) -> bool:
@@ -57,7 +61,7 @@ class Gap:
 
     def allows(self, seconds: float) -> bool:
         """Return whether chance could explain a gap of this length."""
-        return seconds < max(_LEAST_SECONDS, _TIMES_LONGEST * self.longest) or self.rate * seconds < _MISSING_ITEMS
+        return seconds < self._long_seconds or self.rate * seconds < _MISSING_ITEMS
 
     def follow(self, at: float, count: float) -> None:
         """Note the counter."""

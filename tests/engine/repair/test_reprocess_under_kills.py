@@ -29,7 +29,7 @@ READ_AT_FIRST = 4500
 
 
 def slowly(row):
-    time.sleep(0.0001)
+    time.sleep(0.0001)  # not a wait: it lets the kills land while letters are under way
     return lenient(row)
 
 

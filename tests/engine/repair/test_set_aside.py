@@ -325,6 +325,7 @@ async def test_a_worker_thread_gives_up_only_the_item_that_hangs(released: threa
 @in_real_time
 async def test_a_worker_process_is_killed_and_its_batch_leaves(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pending_calls, "HANGS_SECONDS", 2.0)
+    # The sleep is the hang, and set_aside ends it.
     run = around(sw.Map("call", lambda n: time.sleep(1000) if n == 4000 else n, workers=2), range(9000)).start()
     await until_hanging(run, 4000)
     report = await aside(run)

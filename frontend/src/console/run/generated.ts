@@ -94,7 +94,7 @@ export interface RunEvent {
   kind?: string;
   /** Of a change of the configuration or the code: what has changed. */
   change?: string;
-  /** Of a repair, which is no edit: a word for it, such as "reprocess". */
+  /** The word for a repair, such as "reprocess". Other events have none. */
   action?: string;
 }
 

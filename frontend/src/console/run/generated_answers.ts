@@ -114,7 +114,7 @@ export interface Places {
   places: Place[];
 }
 
-/** What going back to a place would do. Nothing has changed yet. */
+/** The plan for going back to a place. Nothing has changed yet. */
 export interface GoingBack {
   place: Place;
   sources: Fate[];
@@ -123,7 +123,7 @@ export interface GoingBack {
   settings: Record<string, string>;
   /** How they differ from the present ones, such as "minimum: 40 → 5". */
   changes: string[];
-  /** What else the user should know. */
+  /** Further remarks for the user. */
   notes: string[];
   /** Why the run cannot go back there; nothing if it can. */
   refused: string[];
@@ -133,10 +133,10 @@ export interface GoingBack {
   command: string;
 }
 
-/** What a change would do to the next items of a run. `preview["ledger"]` has the rows of that sink. */
+/** The effect of a change on the next items of a run. `preview["ledger"]` has the rows of that sink. */
 export interface Preview {
   graph: string;
-  /** What was changed, such as "minimum: 10 → 40". */
+  /** The changes, such as "minimum: 10 → 40". */
   changes: string[];
   summary: string;
   /** How many items both versions have got, from all sources together. */
@@ -270,7 +270,7 @@ export interface Place {
   kept_until: number | null;
 }
 
-/** What going back means for one source or sink. */
+/** The effect of going back on one source or sink. */
 export interface Fate {
   node: string;
   /** It begins with the node's name. */
@@ -279,7 +279,7 @@ export interface Fate {
   items: number | null;
 }
 
-/** What one sink would get: `before` without the change, and `after` with it. */
+/** The rows that one sink would get: `before` without the change, and `after` with it. */
 export interface SinkPreview {
   name: string;
   /** By "before", "after", "added", "removed", "changed_from" and "changed_to". The last two are in the same order. */

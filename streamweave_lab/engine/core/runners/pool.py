@@ -87,7 +87,7 @@ class WorkBatch:
         return WorkBatch(self.program, self.slots, self.items)
 
     def cut_off(self, error: BaseException) -> WorkBatch:
-        """Let no further item begin. Return a copy for another worker to finish, in which `suspects` have failed."""
+        """Stop this batch, and return a copy for another worker to finish. The `suspects` have failed in the copy."""
         rest = self.fresh()
         begun = len(self.items)
         if self.unstarted is not None:

@@ -1,4 +1,4 @@
-"""Let a Window or Reduce resume with an added or removed aggregate, and say from when an added one is complete.
+"""Resume a Window or Reduce with added or removed aggregates, and report when a new one becomes complete.
 
 Aggregates are matched by their names, which `made_with` has saved in their order. The node converts its own state, as
 soon as that is decoded. Those that keep their names are then compared as any other argument is, so that a changed one

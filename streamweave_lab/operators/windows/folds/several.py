@@ -55,7 +55,7 @@ class HasAggregates(Node):
 
     def _with_aggregates(self, state: Any, old: Sequence[str], made_with: Mapping[str, Any]) -> Any:
         """Return a snapshot for the node's present aggregates. The given one stays as it is."""
-        raise NotImplementedError
+        raise NotImplementedError  # Window and Reduce define it
 
     def _open_starts(self, state: Any) -> tuple[float, float] | None:
         """Return the earliest start of a saved window, and the first start after all; None without such times."""
@@ -63,7 +63,7 @@ class HasAggregates(Node):
 
     def _completeness(self, resume: str, complete_from: float | None) -> str:
         """Return a clause that says which items an aggregate has that was added at this `resume`."""
-        raise NotImplementedError
+        raise NotImplementedError  # Window and Reduce define it
 
 
 def rearranging(old: Sequence[str], parts: Aggregates) -> Callable[[Any], tuple[Any, ...]]:
