@@ -40,6 +40,10 @@ def day_of(n):
     return f"d{abs(n) // 10 % 10}"
 
 
+def row_of(n):
+    return {"n": n, "day": day_of(n)}
+
+
 class Job:
     """Row n belongs to the day n // 10 % 10. A negative number fails the run."""
 
@@ -53,7 +57,9 @@ class Job:
         return sink_class(self.name, self.out / name, **settings | others)
 
     def graph(self, numbers, *, every=None, **settings):
-        rows = sw.Replay("rows", [{"n": n, "day": day_of(n)} for n in numbers], every=every)
+        return self.graph_from(sw.Replay("rows", [*map(row_of, numbers)], every=every), **settings)
+
+    def graph_from(self, rows, **settings):
         spread = sw.Reduce("spread", newest, initial=None, key="n")
         return sw.Graph("job", rows >> spread >> sw.Map("checked", checked) >> self.sink(**settings))
 

@@ -9,8 +9,9 @@ from streamweave_lab.connectors.files.write.partitioned import journal as partit
 from streamweave_lab.connectors.files.write.spooled import journal
 from streamweave_lab.connectors.files.write.spooled.recovery import Recovery
 from streamweave_lab.connectors.files.write.spooled.spools import Spools
-from tests.connectors.files.write.between_runs.jobs import BadRowError
+from tests.connectors.files.write.between_runs.jobs import BadRowError, row_of
 from tests.engine.checkpoints.diary import in_real_time
+from tests.waiting import until
 
 
 @pytest.fixture
@@ -36,6 +37,17 @@ async def paused(job, **settings):
     return run
 
 
+async def failing_after(job, count, **settings):
+    """Return a run that gets a bad row once its sink has the good ones. A failure drops those still on their way."""
+    rows = sw.Queue("rows")
+    for n in range(count):
+        rows.put_nowait(row_of(n))
+    run = job.graph_from(rows, **settings).start()
+    await until(lambda: run.status().node("out").items_in["in"] == count)
+    rows.put_nowait(row_of(-1))
+    return run
+
+
 @pytest.mark.parametrize("kind", ["one file", "folders", "named files"])
 @in_real_time
 async def test_a_suspend_and_its_resume_leave_the_files_to_the_thread(job, threads):
@@ -48,10 +60,10 @@ async def test_a_suspend_and_its_resume_leave_the_files_to_the_thread(job, threa
 @pytest.mark.parametrize("kind", ["folders"])
 @in_real_time
 async def test_the_files_of_a_failed_run_are_there_when_it_is_done(job, threads):
-    run = job.graph([*range(40), -1]).start()
+    run = await failing_after(job, 40)
     with pytest.raises(sw.errors.RunFailedError, match=BadRowError.__name__):
         await run.done()
-    assert (job.numbers()[:21], threads) == ([*range(21)], {"sink out"})
+    assert (job.numbers(), threads) == ([*range(40)], {"sink out"})
 
 
 @pytest.mark.parametrize("kind", ["folders"])
@@ -59,7 +71,7 @@ async def test_the_files_of_a_failed_run_are_there_when_it_is_done(job, threads)
 @in_real_time
 async def test_the_warning_and_the_error_of_that_thread_are_reported(job, threads, monkeypatch):
     await job.graph(range(10)).start().done()
-    run = job.graph([*range(25), -1], mode="replace partitions").start()
+    run = await failing_after(job, 25, mode="replace partitions")
     monkeypatch.setattr(Spools, "publish", lambda *_, **__: 1 / 0)
     with pytest.raises(sw.errors.RunFailedError):
         await run.done()
