@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from streamweave_lab.engine.core.interfaces import BUSY
+from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.execution_parts import Pausing
@@ -90,9 +90,8 @@ def stuck_edges(core: Core) -> list[str]:
     }
     if not full_since or core.halted:
         return []
-    # `current` is the node that has its turn now, and `runnable` are those that may have one.
-    if core.current is not None or core.runnable or any(runner.activity is BUSY for runner in core.runners):
-        return []  # a node works, or is about to
+    if core.current is not None or _work_can_make_room(core):  # `current` is the node that has its turn now
+        return []
     if any(not runner.finished and (runner.held_by or runner.source.gives_marks) for runner in core.sources):
         return []  # a source is held back by flow control, or gets items from another worker: either can change
     if any(channel.blocked_since != since for channel, since in full_since.items()):
@@ -100,3 +99,16 @@ def stuck_edges(core: Core) -> list[str]:
     if waiting_for_a_source(core).issuperset(full_since):
         return []  # the next item of a live source can make it move
     return [channel.name for channel in full_since]
+
+
+def _work_can_make_room(core: Core) -> bool:
+    """Return whether a node that works, or one that its items can reach, takes its input from a blocked node.
+
+    A source before a deadlock goes on filling the queues that still have room, and that frees nothing.
+    """
+    moving = {runner.index for runner in core.runners if runner.activity is BUSY or runner.bit & core.runnable}
+    for runner in core.runners:  # upstream first
+        if runner.activity is not BLOCKED and any(channel.sender in moving for channel in runner.ins):
+            moving.add(runner.index)
+    senders = (channel.sender for index in moving for channel in core.runners[index].ins)
+    return any(core.runners[sender].activity is BLOCKED for sender in senders)

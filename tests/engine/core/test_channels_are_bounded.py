@@ -19,6 +19,7 @@ from streamweave_lab import (
     Map,
     MapAsync,
     Replay,
+    Zip,
 )
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.graph.batch import Barrier, Watermark
@@ -252,6 +253,20 @@ def test_edges_that_wait_for_each_other_are_named() -> None:
         await settled(run)
         reason = "nothing can move: numbers.out -> all.in wait for each other; give them more capacity"
         assert (run.status().ready, run.status().reasons) == (False, (f"{reason}, as (a >> b).capacity(n) does",))
+        await run.stop()
+
+    run_virtual(main())
+
+
+def test_a_source_that_still_fills_its_queue_before_a_deadlock_does_not_make_the_run_ready() -> None:
+    async def main() -> None:
+        numbers, split, pairs = Replay("numbers", range(1000), every=1), Map("split", abs), Zip("pairs", hold=2)
+        paths = numbers >> split >> Filter("none", lambda _: False) >> pairs.left, (split >> pairs.right).capacity(2)
+        run = Graph("stuck", *paths, pairs >> Count("paired")).start()
+        await asyncio.sleep(10.5)
+        assert not run.status().ready
+        run.core.runnable |= run.core.sources[0].bit  # as between the arrival of an item and the source's turn
+        assert "nothing can move: split.out -> pairs.right" in run.status().reasons[0]
         await run.stop()
 
     run_virtual(main())
