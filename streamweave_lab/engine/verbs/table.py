@@ -81,6 +81,10 @@ class VerbRow:
     """Whether a page of the console may ask for it directly. A reload goes through its plan."""
     has_free_keywords: bool = False
     """Whether its method takes the user's own names as keywords, which its request holds in one member."""
+    is_optional: bool = False
+    """Whether a kind of run may lack its method. Only that method can make a request of its arguments."""
+    shows_items: bool = False
+    """Whether its report has items of the stream, and so can be large."""
 
     def takes(self, member: str) -> bool:
         """Return whether its request has this member, such as "timeout"."""
@@ -115,7 +119,14 @@ _ROWS = (
     VerbRow(
         "tune", TuneBody, Reloaded, "Change arguments of nodes, such as a concurrency or a lag", has_free_keywords=True
     ),
-    VerbRow("preview", PreviewBody, Preview, "Show what other settings would do to the next items; change nothing"),
+    VerbRow(
+        "preview",
+        PreviewBody,
+        Preview,
+        "Show what other settings would do to the next items; change nothing",
+        is_optional=True,
+        shows_items=True,
+    ),
     VerbRow("rollback", RollbackBody, Reloaded, "Go back to an earlier configuration version"),
     VerbRow("checkpoint", EmptyBody, Checkpointed, "Save the state of the whole graph", has_button=True),
     VerbRow(
@@ -129,12 +140,40 @@ _ROWS = (
     VerbRow("remove_breakpoint", EmptyBody, None, "Remove the breakpoint", has_button=True),
     VerbRow("resume", EmptyBody, None, "Resume a paused run", has_button=True),
     VerbRow("step", StepBody, Stepped, "Let a paused run process some items", has_button=True),
-    VerbRow("tap", TapBody, Tapped, "Show items that pass some ports"),
-    VerbRow("mute", MuteBody, IncidentStatus, "Mute an incident for a while, or declare it normal", has_button=True),
-    VerbRow("unmute", UnmuteBody, IncidentStatus, "End the mute of an incident", has_button=True),
-    VerbRow("reprocess", ReprocessBody, Reprocessed, "Give dead letters to their nodes again", has_button=True),
-    VerbRow("discard", LettersBody, Discarded, "Give up dead letters, and count them as dropped", has_button=True),
-    VerbRow("set_aside", NodeBody, SetAside, "End hanging calls; their items leave by `error`", has_button=True),
+    VerbRow("tap", TapBody, Tapped, "Show items that pass some ports", shows_items=True),
+    VerbRow(
+        "mute",
+        MuteBody,
+        IncidentStatus,
+        "Mute an incident for a while, or declare it normal",
+        has_button=True,
+        is_optional=True,
+    ),
+    VerbRow("unmute", UnmuteBody, IncidentStatus, "End the mute of an incident", has_button=True, is_optional=True),
+    VerbRow(
+        "reprocess",
+        ReprocessBody,
+        Reprocessed,
+        "Give dead letters to their nodes again",
+        has_button=True,
+        is_optional=True,
+    ),
+    VerbRow(
+        "discard",
+        LettersBody,
+        Discarded,
+        "Give up dead letters, and count them as dropped",
+        has_button=True,
+        is_optional=True,
+    ),
+    VerbRow(
+        "set_aside",
+        NodeBody,
+        SetAside,
+        "End hanging calls; their items leave by `error`",
+        has_button=True,
+        is_optional=True,
+    ),
 )
 VERBS: dict[str, VerbRow] = {row.name: row for row in _ROWS}
 

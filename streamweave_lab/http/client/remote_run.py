@@ -256,7 +256,7 @@ class RemoteRun(AnyRun):
         """
         row = row_of(verb)
         # The verb's method makes a request of these.
-        if row.has_free_keywords or row.takes("by") or verb == "preview" or args:
+        if row.has_free_keywords or row.is_optional or args:
             return asyncio.run_coroutine_threadsafe(getattr(self, verb)(*args, **kwargs), self.loop)
         return self._send_verb(verb, kwargs)
 

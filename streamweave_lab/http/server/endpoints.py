@@ -34,7 +34,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.form import Form, form_of
 from streamweave_lab.engine.questions.base import adapter
 from streamweave_lab.engine.verbs.requests import Body
-from streamweave_lab.engine.verbs.table import VerbRow
+from streamweave_lab.engine.verbs.table import VERBS, VerbRow
 from streamweave_lab.errors import StateError
 from streamweave_lab.http.models import CheckDocument, ClusterDocument
 from streamweave_lab.http.problems import Problem, problem_of, to_json
@@ -376,7 +376,7 @@ async def operations(api: Api, _: Request) -> Response:
     documents = []
     for each in reversed(api.operations.by_id.values()):
         document = each.document(status)
-        if each.verb in ("tap", "preview"):  # their results have items; encoding many would hold up the probes
+        if VERBS[each.verb].shows_items:  # encoding many would hold up the probes
             document["result"] = None
         documents.append(document)
     return _json_response({"operations": documents})

@@ -159,7 +159,7 @@ class Operations:
             is_of_breakpoint = verb == "remove_breakpoint" or (verb == "pause" and kwargs)
             if is_of_breakpoint and not hasattr(self._run, "remove_breakpoint"):  # a user's own Run might pause at once
                 raise Problem(409, "state", "this kind of run has no breakpoints")
-            if (VERBS[verb].takes("by") or verb == "preview") and not hasattr(self._run, verb):
+            if VERBS[verb].is_optional and not hasattr(self._run, verb):
                 cannot = "mute incidents" if VERBS[verb].takes("incident") else verb
                 raise Problem(409, "state", f"this kind of run cannot {cannot}")
             with acting(author.who, author.why, author.request_id):  # the run's events then say who asked, and why
