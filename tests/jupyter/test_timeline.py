@@ -63,14 +63,14 @@ def test_the_timeline_and_its_moments_outlive_the_run_without_keeping_it(
         run = endless().start(Limits(), **{"store": sw.FolderStore(tmp_path)} if has_store else {})
         console = await watched(run)
         await run.configure(limit=40)
-        await run.stop()
+        await run.drain()  # a stop has another outcome if it meets an item in flight
         await until(lambda: console._run is None)
         gone = weakref.ref(run.execution)
         del run
         await until(lambda: (gc.collect(), gone())[1] is None)
         timeline = (await answer(console, sent, "timeline"))["timeline"]
         assert [each["change"][:14] for each in timeline["edits"]] == ["limit: 10 → 40"]
-        assert [each["outcome"][:11] for each in timeline["runs"]] == ["was stopped"]
+        assert [each["outcome"][:11] for each in timeline["runs"]] == ["was drained"]
         times = timeline["points"]["at"]
         assert (times == sorted(times), max(timeline["points"]["rate"]) > 0) == (True, True)
         visit = (await answer(console, sent, "moment", at=0))["visit"]
