@@ -11,7 +11,7 @@ read several *splits*, such as files or partitions; the slowest of them is the *
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from math import inf
 from typing import Any, NamedTuple
 
@@ -158,6 +158,15 @@ def _edge_uses(core: Core, recent: Reading, *, has_rates: bool) -> list[EdgeUse]
     return uses
 
 
+def reached_from(core: Core, senders: Iterable[NodeRunner]) -> set[int]:
+    """Return the indexes of these nodes, and of those that their next items can reach. A blocked node takes none."""
+    reached = {runner.index for runner in senders}
+    for runner in core.runners:  # upstream first
+        if runner.activity is not BLOCKED and any(channel.sender in reached for channel in runner.ins):
+            reached.add(runner.index)
+    return reached
+
+
 def waiting_for_a_source(core: Core) -> set[Channel]:
     """Return the edges that are full only because a source has nothing to send at present.
 
@@ -166,11 +175,8 @@ def waiting_for_a_source(core: Core) -> set[Channel]:
     """
     if all(channel.queued < channel.capacity or channel.blocked_since is None for channel in core.channels):
         return set()
-    # Downstream from the sources: the nodes that a new item could reach at any time.
-    reachable = {source.index for source in core.sources if not source.finished and source.activity is not BLOCKED}
-    for runner in core.runners:
-        if runner.activity is not BLOCKED and any(channel.sender in reachable for channel in runner.ins):
-            reachable.add(runner.index)
+    live = (source for source in core.sources if not source.finished and source.activity is not BLOCKED)
+    reachable = reached_from(core, live)
     # Upstream from the sinks: the full edges before such a waiting node, and before the nodes that it blocks. A node is
     # BLOCKED when its output is full. Nodes such as Zip have a SelectiveRunner.
     waiting: set[Channel] = set()

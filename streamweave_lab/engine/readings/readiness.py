@@ -14,7 +14,7 @@ from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.execution_parts import Pausing
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.readings.diagnosis import waiting_for_a_source
+from streamweave_lab.engine.readings.diagnosis import reached_from, waiting_for_a_source
 from streamweave_lab.status.condition import Condition, reason
 from streamweave_lab.status.document import LoopStatus
 from streamweave_lab.status.losses import losses_text
@@ -106,9 +106,6 @@ def _work_can_make_room(core: Core) -> bool:
 
     A source before a deadlock goes on filling the queues that still have room, and that frees nothing.
     """
-    moving = {runner.index for runner in core.runners if runner.activity is BUSY or runner.bit & core.runnable}
-    for runner in core.runners:  # upstream first
-        if runner.activity is not BLOCKED and any(channel.sender in moving for channel in runner.ins):
-            moving.add(runner.index)
-    senders = (channel.sender for index in moving for channel in core.runners[index].ins)
+    working = (runner for runner in core.runners if runner.activity is BUSY or runner.bit & core.runnable)
+    senders = (channel.sender for index in reached_from(core, working) for channel in core.runners[index].ins)
     return any(core.runners[sender].activity is BLOCKED for sender in senders)
