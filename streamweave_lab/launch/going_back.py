@@ -48,7 +48,11 @@ _INSIST = "pass allow_changed=True to go back all the same"
 
 
 def offer_ways_back(run: BaseRun, store: Store, command: Command | None = None, stated: Config | None = None) -> None:
-    """Let a run with a store go back. A service has a `command`, which reads the `stated` settings."""
+    """Enable `run.go_back` for a run with a store.
+
+    A service cannot go back by itself, so it passes `command`, which makes the command line for its restart. `stated`
+    is the configuration that this restart would read.
+    """
     parts: Any = run._parts
     parts.ways_back = StoredWaysBack(run.graph, parts, store, command, stated)
 

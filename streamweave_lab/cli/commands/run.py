@@ -197,10 +197,11 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
     # Another SIGINT or SIGTERM must not change the exit code, which says how the run ended.
     for number in ENDING:
         atexit.register(signal.signal, number, signal.SIG_IGN)
-    code = exit_code(ended_run.status(), to_end=options["to_end"])
+    status = ended_run.status()
+    code = exit_code(status, to_end=options["to_end"])
     if not console.quiet:
-        _say_letters(ended_run.status(), has_store=store is not None)
-        say(for_journal(sentence(ended_run.status()), "error" if code else "info"), err=True)
+        _say_letters(status, has_store=store is not None)
+        say(for_journal(sentence(status), "error" if code else "info"), err=True)
     sys.exit(code)
 
 

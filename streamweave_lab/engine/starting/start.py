@@ -201,7 +201,10 @@ class StartOptions:
         return resume
 
     def _add_edit_keeper(self, run: LocalRun) -> None:
-        """Let a run with a store keep the checkpoints before its edits. `run_to_end` only deletes expired ones."""
+        """Add the EditKeeper, which saves a copy of the last checkpoint before each edit. It needs a store.
+
+        Under `run_to_end` it saves no copies, and only deletes those that have expired.
+        """
         writer, go_back = run.checkpoints, self.checkpointing.go_back
         if not isinstance(writer, StoreWriter):
             return
