@@ -27,7 +27,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS, let_interrupts_in
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.event_loop import KERNEL_ITERATIONS_BETWEEN, HostedRun, scheduler_of
-from streamweave_lab.engine.profiling.sources import own_line_of
+from streamweave_lab.engine.profiling.sources import library_folders, own_line_of
 from streamweave_lab.platforms import in_ipykernel, in_kernel
 from streamweave_lab.platforms.background import HAS_THREADS
 from streamweave_lab.status.document import LoopStatus
@@ -139,6 +139,7 @@ class LoopMonitor:
         self._last_check = self._check_at_beat = _Check(self.beat_at, SYSTEM_CLOCK.used())
         self._timer = self.loop.call_later(BEAT_SECONDS, self._beat)
         if HAS_THREADS:
+            library_folders()  # the first call imports, and the watchdog must not: the loop may be in an import too
             threading.Thread(target=self._watch, args=(self._stop,), name="streamweave watchdog", daemon=True).start()
         if in_ipykernel():
             # In Jupyter, leave the kernel more of the loop, and let an interrupt end a node that blocks it.
@@ -239,7 +240,8 @@ class LoopMonitor:
 
     def _watch(self, stop: threading.Event) -> None:
         while not stop.wait(BEAT_SECONDS):
-            self._check()
+            with suppress(Exception):  # the heartbeat still reports the stall, and only this sighting is lost
+                self._check()
 
     def _check(self) -> None:
         """If the heartbeat is overdue, charge the time since the last check to whatever is running now."""

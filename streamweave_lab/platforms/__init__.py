@@ -36,8 +36,8 @@ def refuse_in_browser(feature: str, need: str, remedy: str = "run this in Jupyte
 
 def in_ipykernel() -> bool:
     """Return whether this process is Jupyter's usual kernel, which has sockets and gets signals."""
-    kernel = sys.modules.get("ipykernel.kernelapp")
-    return kernel is not None and kernel.IPKernelApp.initialized()
+    app = getattr(sys.modules.get("ipykernel.kernelapp"), "IPKernelApp", None)  # the module may be half imported
+    return app is not None and app.initialized()
 
 
 def in_kernel() -> bool:

@@ -14,9 +14,10 @@ from streamweave_lab.tracebacks.frames import failing_call
 
 
 def running_shell() -> Any:
-    """Return IPython's shell, in a kernel or in a terminal; None if there is none. This imports nothing."""
-    get_ipython = getattr(sys.modules.get("IPython"), "get_ipython", None)
-    return None if get_ipython is None else get_ipython()
+    """Return IPython's shell, in a kernel or in a terminal; None if there is none. Any thread may ask."""
+    # `get_ipython()` has an import in it, which breaks another thread that is just importing IPython.
+    shell = getattr(sys.modules.get("IPython.core.interactiveshell"), "InteractiveShell", None)
+    return shell.instance() if shell is not None and shell.initialized() else None
 
 
 def debug(run: str, failure: RunFailedError | None) -> None:

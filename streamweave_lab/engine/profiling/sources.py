@@ -42,9 +42,12 @@ SENT: dict[str, Source] = {}
 
 def source_of(file: str) -> Source:
     """Return the source that has this file name in code. It has no lines if they cannot be found."""
-    if file in SENT:
-        return SENT[file]
-    return Source(cell_name(file) or Path(file).name, linecache.getlines(file))
+    return SENT.get(file) or Source(_name_of(file), linecache.getlines(file))
+
+
+def _name_of(file: str) -> str:
+    """Return the name of a source without reading it, which may import a codec."""
+    return SENT[file].name if file in SENT else cell_name(file) or Path(file).name
 
 
 def cell_name(file: str) -> str | None:
@@ -68,7 +71,7 @@ def own_line_of(thread: int, node: Node | None) -> str | None:
     spot = owners.spot_of(stacks_of_threads([thread]).get(thread, ()), is_running=False)
     if spot.code is None:
         return None
-    return f"{source_of(spot.code.co_filename).name}, line {spot.line}, in {spot.code.co_name}"
+    return f"{_name_of(spot.code.co_filename)}, line {spot.line}, in {spot.code.co_name}"
 
 
 def own_sources(files: Iterable[str]) -> dict[str, Source]:
@@ -83,15 +86,19 @@ def is_library(file: str) -> bool:
     return Owners(owner_rules_for(None))[file] == LIBRARY
 
 
+def library_folders() -> set[str]:
+    """Return the folders of Python's own modules and of installed packages."""
+    installed = [folder for folder in (*site.getsitepackages(), site.getusersitepackages()) if folder]  # may be None
+    installed += [folder for folder in sys.path if Path(folder).name in ("site-packages", "dist-packages")]
+    return {sysconfig.get_path("stdlib"), str(Path(os.__file__).parent), *installed}
+
+
 def owner_rules_for(node: Node | None) -> OwnerRules:
     """Return pairs of a prefix of file names, and whose code such files are.
 
     PACKAGE is this package, and SCHEDULER the part of it and of asyncio that calls the nodes. An installed package is
     a LIBRARY, but counts as the USER's if the node's class or functions are from it.
     """
-    installed = [folder for folder in (*site.getsitepackages(), site.getusersitepackages()) if folder]  # may be None
-    installed += [folder for folder in sys.path if Path(folder).name in ("site-packages", "dist-packages")]
-    library_folders = {sysconfig.get_path("stdlib"), str(Path(os.__file__).parent), *installed}
     node_packages = {module.partition(".")[0] for module in _modules_used_by(node, depth=3)}
     node_packages -= {PACKAGE_FOLDER.name, *sys.stdlib_module_names}
     # The first rule that fits counts, so inner folders come before the folders that contain them.
@@ -102,7 +109,7 @@ def owner_rules_for(node: Node | None) -> OwnerRules:
         (f"{PACKAGE_FOLDER}{os.sep}", PACKAGE),
         *((prefix, PACKAGE) for prefix in _GENERATED_FILES),
         *((prefix, USER) for package in sorted(node_packages) for prefix in _path_prefixes_of(package)),
-        *((f"{folder}{os.sep}", LIBRARY) for folder in sorted(library_folders)),
+        *((f"{folder}{os.sep}", LIBRARY) for folder in sorted(library_folders())),
         ("<frozen ", LIBRARY),
     )
 

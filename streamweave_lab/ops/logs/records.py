@@ -198,7 +198,7 @@ def _rfc3339(seconds: float) -> str:
 def current_trace() -> tuple[str, str] | None:
     """Return the ids of the current OpenTelemetry trace and span. Costs nothing if OpenTelemetry is not in use."""
     api: Any = sys.modules.get("opentelemetry.trace")
-    if api is None:
+    if not hasattr(api, "get_current_span"):  # it is not in use, or another thread is just importing it
         return None
     context = api.get_current_span().get_span_context()
     if not context.is_valid:
