@@ -12,7 +12,7 @@ from ssl import SSLCertVerificationError, SSLError
 from typing import TYPE_CHECKING, Any
 
 import redis
-from redis.connection import parse_url
+from redis.connection import DefaultParser, parse_url
 
 from streamweave_lab.config.secrets import revealed
 from streamweave_lab.errors import AwayError, ServerError
@@ -44,6 +44,16 @@ class FullError(AwayError):
     """The server has reached its `maxmemory`. It still answers commands that only read, but not in a transaction."""
 
 
+class _Parser(DefaultParser):  # type: ignore[misc, valid-type]  # redis-py chooses the class when it is imported
+    """Gives each error the first word of Redis's answer, such as OOM. Older versions of redis-py drop it."""
+
+    @classmethod
+    def parse_error(cls, response: str) -> Any:
+        error = super().parse_error(response)
+        error.status_code = response.partition(" ")[0]
+        return error
+
+
 class Connection:
     """One connection, made when it is first used. Answers are as Redis gives them: lists, bytes and numbers.
 
@@ -62,7 +72,8 @@ class Connection:
                 "ssl_certfile": server.cert_file,
                 "ssl_keyfile": server.key_file,
             }
-        self._connection = connection_type(username=server.user or None, **options)
+        self._connection = connection_type(username=server.user or None, parser_class=_Parser, **options)
+        self._is_open = False
 
     def execute(self, *command: str | bytes | int) -> Any:
         """Return the answer to one command."""
@@ -75,8 +86,9 @@ class Connection:
         the answer to EXEC.
         """
         connection = self._connection
-        if not connection.is_connected:
+        if not self._is_open:
             connection.password = revealed(present_login(self.server.password)) or None
+            self._is_open = True
         try:
             connection.send_packed_command(connection.pack_commands(commands))
             return list(map(self._read_answer, commands))
@@ -95,7 +107,7 @@ class Connection:
 
     def translate_error(self, error: Exception) -> Exception:
         """Return the exception to raise for an error of the client."""
-        code = getattr(error, "status_code", None) or ""  # the first word of Redis's answer, such as OOM
+        code = getattr(error, "status_code", None) or ""
         cause = error.__cause__ or error.__context__
         reason = str(error).partition(" script: ")[0].rstrip(".")  # without the hash and line of a script
         if reason.startswith(_DISCARDED):  # the state of the server has changed between MULTI and EXEC
@@ -121,4 +133,5 @@ class Connection:
 
     def close(self) -> None:
         """End the connection. A later command makes another."""
+        self._is_open = False
         self._connection.disconnect()

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from itertools import accumulate
 
-from prometheus_client import CONTENT_TYPE_PLAIN_0_0_4, CollectorRegistry, Metric, ProcessCollector, generate_latest
+from prometheus_client import CollectorRegistry, Metric, ProcessCollector, generate_latest
 from prometheus_client.exposition import choose_encoder
 from prometheus_client.registry import Collector
 from prometheus_client.utils import floatToGoString
@@ -41,7 +41,7 @@ def registry(status: Callable[[], Status], limit: int | None = None) -> Collecto
 def exposition(run_registry: CollectorRegistry, accept: str) -> tuple[bytes, str]:
     """Return the metrics and their content type: text 0.0.4, unless the Accept header asks for OpenMetrics."""
     if "application/openmetrics-text" not in accept:
-        return generate_latest(run_registry), CONTENT_TYPE_PLAIN_0_0_4
+        return generate_latest(run_registry), "text/plain; version=0.0.4; charset=utf-8"
     encode, content_type = choose_encoder(accept)
     return encode(run_registry), content_type
 

@@ -322,5 +322,5 @@ def test_a_full_server_is_read_and_its_gaps_are_still_found():
     ("reason", "kind"), [("LOADING Redis is loading", AwayError), ("NOPERM no right", ServerError)]
 )
 def test_a_discarded_transaction_is_judged_by_its_reason(server, reason, kind):
-    error = ExecAbortError(f"Transaction discarded because of: {reason}", status_code="EXECABORT")
+    error = ExecAbortError(f"Transaction discarded because of: {reason}")
     assert type(Connection(c.RedisServer(address=server.address)).translate_error(error)) is kind
