@@ -315,11 +315,15 @@ class QueueClosedError(StreamweaveError):
 
 
 class MissingExtraError(StreamweaveError, ImportError):
-    """The packages of a feature are not installed. The message says what to install."""
+    """The packages of a feature are not installed, or are too old. The message has the command that helps."""
 
-    def __init__(self, feature: str, extra: str) -> None:
-        self.feature, self.extra = feature, extra
-        super().__init__(f'{feature} needs the extra "{extra}": {extra_command(extra)}')
+    def __init__(self, feature: str, extra: str, too_old: str = "") -> None:
+        self.feature, self.extra, self.too_old = feature, extra, too_old
+        needed = too_old or f'the extra "{extra}": {extra_command(extra)}'
+        super().__init__(f"{feature} needs {needed}")
+
+    def __reduce__(self) -> tuple[type, tuple[str, str, str]]:
+        return type(self), (self.feature, self.extra, self.too_old)  # so that a worker process can send it
 
 
 class RemoteError(_CodedError):

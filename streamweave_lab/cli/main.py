@@ -12,14 +12,14 @@ from importlib import import_module
 from typing import Any, NamedTuple
 
 from streamweave_lab.errors import MissingExtraError
+from streamweave_lab.extras import needing
 
 try:
-    import click
-    import rich  # noqa: F401 - only checked here, because just some commands use it
-except ModuleNotFoundError as error:
-    if error.name not in ("click", "rich"):
-        raise  # click or rich is installed, but lacks a package of its own
-    sys.exit(str(MissingExtraError("streamweave-lab", "cli")))
+    with needing("streamweave-lab", "cli", "click", "rich"):
+        import click
+        import rich  # noqa: F401 - only checked here, because just some commands use it
+except MissingExtraError as error:
+    sys.exit(str(error))
 
 import streamweave_lab
 from streamweave_lab.cli.errors import exit_on_errors

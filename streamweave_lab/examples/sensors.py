@@ -23,7 +23,7 @@ def sensor_readings() -> pd.DataFrame:
 
     Raises: MissingExtraError if pandas is not installed.
     """
-    with needing("sensor_readings", "lab"):
+    with needing("sensor_readings", "pandas"):
         import pandas as pd
 
     return pd.DataFrame(sensor_rows())

@@ -20,11 +20,13 @@ from dataclasses import dataclass, replace
 from itertools import accumulate
 from typing import Any
 
-from hypothesis import strategies as st
-
 from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.extras import needing
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.testing.random_nodes import Grain, Lead, Notes, Vertex, comparable, draw_node, evaluate
+
+with needing("sw.testing.strategies", "hypothesis"):
+    from hypothesis import strategies as st
 
 _OUTPUT_PORTS = {
     "route": ("odd", "rest", "error"),

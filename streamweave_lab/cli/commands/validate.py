@@ -179,7 +179,7 @@ def _watch_problems(file: Path | None, options: dict[str, Any]) -> Iterator[str]
     if options["watch_config"]:
         if file is None:
             yield "--watch-config: there is no file to watch; give one with --config FILE"
-        with needing("watching configuration files", "ops"):
+        with needing("watching configuration files", "ops", "watchfiles"):
             import watchfiles  # noqa: F401 - `run` will need it
 
 

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
-from contextlib import closing, suppress
+from contextlib import closing
 from numbers import Integral
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.tracing.answers import ItemWay, ResultOrigin, SourceItem, origin_of, source_items_of, way_of
 from streamweave_lab.engine.tracing.finding import Finder
 from streamweave_lab.engine.tracing.steps import Recording, Step
-from streamweave_lab.errors import MissingExtraError
-from streamweave_lab.extras import needing
+from streamweave_lab.extras import if_installed, needing
 from streamweave_lab.graph.items.redaction import redact_item, show_item
 from streamweave_lab.grouping import grouped
 from streamweave_lab.masking.hiding import MASK
@@ -108,7 +107,7 @@ class Trace:
         `n` is the number of the source's item, unless several have made this one, and `arrived` how many had arrived by
         then. `item` has what the graph's `redact` allows; if the graph has secrets, it is a text without them.
         """
-        with needing("to_pandas", "tables"):
+        with needing("to_pandas()", "pandas"):
             import pandas as pd
 
         recording = self._recording
@@ -149,9 +148,9 @@ class Trace:
             return picture.save(path)
 
     def _repr_mimebundle_(self, **_: Any) -> Any:
-        with suppress(MissingExtraError):
+        with if_installed():
             return self.plot()._repr_mimebundle_()
-        return {"text/plain": repr(self)}
+        return {"text/plain": repr(self)}  # type: ignore[unreachable]  # mypy does not know that the block can be left
 
     def __repr__(self) -> str:
         recording = self._recording

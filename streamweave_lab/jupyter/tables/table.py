@@ -11,8 +11,8 @@ from __future__ import annotations
 from html import escape
 from typing import Any
 
-from streamweave_lab.errors import MissingExtraError, NotRunningError
-from streamweave_lab.extras import needing
+from streamweave_lab.errors import NotRunningError
+from streamweave_lab.extras import if_installed, needing
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.operators.values.tabular import Origin
 from streamweave_lab.showing import how_many, show
@@ -75,12 +75,11 @@ def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None,
     query = Query(sort, bool(descending) or newest_first, bars, rows)
     if problem := misfit(node, origin, query):  # `sort` or `bars` names no suitable column
         raise ValueError(f"the table of {node!r}: {problem}")
-    try:
-        with needing("the live table", "console"):
+    with if_installed():
+        with needing("the live table", "console", "anywidget", "ipywidgets", "traitlets"):
             from streamweave_lab.jupyter.tables.widget import widget_for
-    except MissingExtraError:
-        return _PlainTable(node, origin, query)
-    return widget_for(node, origin, query)
+        return widget_for(node, origin, query)
+    return _PlainTable(node, origin, query)  # type: ignore[unreachable]  # mypy does not know that the block can be left
 
 
 def captioned_html(name: str, text: str, more: str = "") -> str:

@@ -57,8 +57,9 @@ _MIXABLE_TYPES = ({int, float}, {int, Decimal})
 
 
 def data_frame_of(node: Any) -> Any:
-    """Return a new DataFrame. Raises: NotRunningError on a drawing."""
-    import pandas
+    """Return a new DataFrame. Raises: NotRunningError on a drawing; MissingExtraError."""
+    with needing("to_pandas()", "pandas"):
+        import pandas
 
     table = _table_of(node, "to_pandas()")
     try:
@@ -69,7 +70,7 @@ def data_frame_of(node: Any) -> Any:
 
 def arrow_table_of(node: Any) -> Any:
     """Return an Arrow table. Raises: NotRunningError on a drawing; MissingExtraError."""
-    with needing("reading a sink as Arrow", "tables"):
+    with needing("reading a sink as Arrow", "tables", "pyarrow"):
         import pyarrow as pa
 
     table = _table_of(node, "items") or {"value": []}  # DuckDB refuses a table without columns

@@ -48,7 +48,7 @@ def watch_config(run: BaseRun, *, verify: Duration = 5.0) -> Watch:
     Raises: ConfigError if the configuration is not from a file; IllegalMoveError; MissingExtraError.
     """
     verify = seconds_if_duration("watch_config", "verify", verify)
-    with needing("watching configuration files", "ops"):
+    with needing("watching configuration files", "ops", "watchfiles"):
         import watchfiles  # noqa: F401 - to report at once that it is missing
     files = files_of(run.config) if run.config is not None else ()
     if not files:

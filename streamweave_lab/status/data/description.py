@@ -128,7 +128,7 @@ class Description:
 
     def to_pandas(self) -> pd.DataFrame:
         """Return a row for each field, with its name as the index. Raises: MissingExtraError without pandas."""
-        with needing("to_pandas", "lab"):
+        with needing("to_pandas()", "pandas"):
             import pandas as pd
 
         columns = ["type", "missing", "distinct", "min", "max", "mean", "std", "commonest"]

@@ -25,6 +25,7 @@ from zoneinfo import ZoneInfo
 from msgspec import Struct
 
 from streamweave_lab.config.secrets import MASK
+from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_cell_value
@@ -209,8 +210,13 @@ def _hashable(key: Any) -> Any:
     return key
 
 
+def _pandas() -> Any:
+    with needing("reading times with nanoseconds", "pandas"):
+        return import_module("pandas")
+
+
 def _datetime(text: str, zone: str | None, nanoseconds: int) -> Any:
-    value = import_module("pandas").Timestamp(text) if nanoseconds else datetime.fromisoformat(text)
+    value = _pandas().Timestamp(text) if nanoseconds else datetime.fromisoformat(text)
     with suppress(KeyError, ValueError, OverflowError):  # this machine may not know the zone; the offset stays
         return value.astimezone(ZoneInfo(zone)) if zone else value
     return value
@@ -218,7 +224,7 @@ def _datetime(text: str, zone: str | None, nanoseconds: int) -> Any:
 
 def _timedelta(days: int, seconds: int, microseconds: int, nanoseconds: int) -> Any:
     value = timedelta(days, seconds, microseconds)
-    return import_module("pandas").Timedelta(nanoseconds) + value if nanoseconds else value
+    return _pandas().Timedelta(nanoseconds) + value if nanoseconds else value
 
 
 _DECODERS: dict[str, Callable[[Any], Any]] = {

@@ -35,7 +35,11 @@ def test_any_array_comes_back_bit_for_bit_and_can_be_changed(array):
     "value",
     [
         *(np.float64(1.5), np.int8(-3), np.True_, np.str_(""), np.datetime64("2024-03-01"), {np.int64(1): 2}),
-        *(np.arange(6).reshape(2, 3).T, np.array([[1], None], object), np.array(["é"], "T")),
+        *(
+            np.arange(6).reshape(2, 3).T,
+            np.array([[1], None], object),
+            np.array(["é"], "T" if hasattr(np.dtypes, "StringDType") else "U"),
+        ),
         np.ma.masked_equal([1, 2], 2),
         *(pd.NA, pd.NaT, pd.Timedelta(5, "ns"), pd.Period("2024Q1"), pd.Period("2024-03"), pd.Interval(1, 2)),
         pd.Timestamp("2024-01-01 00:00:00.000000001"),

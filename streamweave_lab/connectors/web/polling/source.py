@@ -117,7 +117,7 @@ class HTTP(MessageSource[T, WebServer]):
         idle_after: Duration | None = None,
         ahead: Duration | None = None,
     ) -> None:
-        with needing("HTTP", "web"):
+        with needing("HTTP", "web", "httpx"):
             import_module("httpx")
         super().__init__(
             name,

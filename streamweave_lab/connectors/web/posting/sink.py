@@ -49,7 +49,7 @@ class HTTPEndpoint(MessageSink[WebServer]):
         format: Literal["json", "jsonl"] = "json",  # noqa: A002 - the usual name for this argument
         config: type[Config] | None = None,
     ) -> None:
-        with needing("HTTPEndpoint", "web"):
+        with needing("HTTPEndpoint", "web", "httpx"):
             import_module("httpx")
         super().__init__(name, server, config=config)
         if batch is not None and (type(batch) is not int or batch < 1):

@@ -65,7 +65,7 @@ class SSE(ListeningSource[T]):
 
         Raises: GraphError for a bad argument; MissingExtraError without the extra `web`.
         """
-        with needing("SSE", "web"):
+        with needing("SSE", "web", "httpx"):
             import httpx  # noqa: F401 - fail now, not in the run
         super().__init__(
             name,
