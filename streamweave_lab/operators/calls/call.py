@@ -20,7 +20,7 @@ from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.operators.calls.attempts import Attempting, ErrorTypes, WrongResultsError
-from streamweave_lab.operators.calls.failures import status_of, transient
+from streamweave_lab.operators.calls.failures import status_of, transient, verdict_of_client
 from streamweave_lab.operators.calls.rate import Rate
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.operators.function_base import is_async
@@ -167,7 +167,8 @@ class Call(Step[I_contra, O_co], Attempting):
     def _after_failure(self, error: BaseException, attempts_made: int, items: int) -> float | Literal["halve"] | None:
         """Count a failed call. Return the seconds until the next attempt, "halve", or None to refuse its items."""
         may_halve = self._splits_batches and items > 1 and not isinstance(error, NotAwaitedError | SetAsideError)
-        if not may_halve or status_of(error) in _NOT_ABOUT_ITEMS:
+        is_throttled = verdict_of_client(error) and (status_of(error) or 0) < 500  # as a 429 in another form
+        if not may_halve or status_of(error) in _NOT_ABOUT_ITEMS or is_throttled:
             return self._wait_after(error, attempts_made)
         if self._errors == (Exception,) and not transient(error):  # the halves are its further attempts
             attempts_made = self._attempts

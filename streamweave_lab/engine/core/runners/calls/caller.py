@@ -75,6 +75,7 @@ def wait_asked_by(error: BaseException) -> float:
         lambda each: retry_after(_titled(each.headers)),  # urllib and aiohttp
         lambda each: retry_after(_titled(each.response.headers)),  # requests, httpx and the clients built on them
         lambda each: retry_after(_titled(each.response["ResponseMetadata"]["HTTPHeaders"])),  # botocore
+        lambda each: int(each.response["ResponseMetadata"]["HTTPHeaders"]["x-amz-retry-after"]) / 1000,
     )
     for cause, read in product(error_chain(error), readers):
         with suppress(Exception):  # the error may lack the attribute, or have anything in it
