@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter, OrderedDict, defaultdict
 from contextlib import suppress
 from datetime import datetime
 from importlib import import_module
@@ -10,15 +11,50 @@ from typing import Any
 
 import numpy as np
 import pyarrow as pa
-import pyarrow.compute as pc
 
 from streamweave_lab.columns.arrays import is_plain, plain_array
+from streamweave_lab.columns.batch import Columns
+from streamweave_lab.columns.copied import ArrowBlock
+from streamweave_lab.columns.derived import DerivedBlock, fields_of
+from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.operators.calls.attempts import WrongResultsError
 from streamweave_lab.operators.replay.tables import is_instance_in
 from streamweave_lab.showing import how_many, show
 
-_FEWEST_TO_TELL = 16
-"""Fewer rows may turn into each other by chance, as when a function swaps two columns."""
+_CONTAINERS = frozenset((dict, list, tuple, set, OrderedDict, defaultdict, Counter))
+_SCALARS = frozenset((str, int, float, bool, NoneType))
+
+
+class NestedCells(list[Any]):
+    """A column of dicts or lists for pandas. Arrow would give each the keys and types of all."""
+
+    type = pa.list_(pa.null())
+
+    @property
+    def null_count(self) -> int:
+        """How many values are missing."""
+        return sum(each is None for each in self)
+
+    def equals(self, other: object) -> bool:
+        """Return whether both have the same values of the same types."""
+        return repr(self) == repr(other)
+
+
+def nested_cells(cells: Any) -> NestedCells | None:
+    """Return a copy of the values of a field if some are dicts, lists or the like."""
+    if _CONTAINERS.isdisjoint(map(type, cells)):
+        return None
+    return NestedCells(None if is_missing(each) else _copied(each) for each in cells)
+
+
+def _copied(value: Any) -> Any:
+    """Return a value with new containers, and with Python's numbers for those of NumPy."""
+    if isinstance(value, dict):
+        return {name: _copied(each) for name, each in value.items()}
+    if type(value) in (list, tuple, set):
+        return type(value)(value if _SCALARS.issuperset(map(type, value)) else map(_copied, value))
+    return value.tolist() if isinstance(value, np.ndarray | np.number | np.bool_ | np.str_) else value
 
 
 def array_of_cells(name: str, cells: list[Any]) -> Any:
@@ -38,12 +74,27 @@ def array_of_cells(name: str, cells: list[Any]) -> Any:
     )
 
 
+def with_cells(columns: Columns, name: str, cells: list[Any]) -> Columns:
+    """Return a batch with other values in one field. Raises: NeedsRows."""
+    try:
+        new = Columns(ArrowBlock(len(cells), {name: array_of_cells(name, cells)}, {}))
+    except TypeError:
+        raise NeedsRows(f"the cells of {name!r} have several types") from None
+    return Columns(DerivedBlock(len(cells), fields_of(columns) | fields_of(new)))
+
+
 def as_format(arrays: dict[str, Any], library: str) -> tuple[Any, dict[str, Any]]:
     """Return a table as the function wants it, and the arrays that come back if the function changes nothing."""
     if library == "arrow":
         return pa.table(arrays), arrays
     module = import_module(library)
     if library == "pandas":
+        nested = (
+            name for name, each in arrays.items() if pa.types.is_nested(each.type) and type(each) is not NestedCells
+        )
+        arrays = arrays | {
+            name: NestedCells(arrays[name].to_pylist()) for name in nested if not pa.types.is_map(arrays[name].type)
+        }
         return module.DataFrame({name: _series(module, array) for name, array in arrays.items()}), arrays
     frame = module.from_arrow(pa.table({name: _for_polars(array) for name, array in arrays.items()}))
     retyped = [name for name, array in arrays.items() if pa.types.is_timestamp(array.type) or not is_plain(array.type)]
@@ -63,7 +114,7 @@ def _series(pandas: Any, column: Any) -> Any:
     if pa.types.is_map(column.type):  # Arrow could not read its lists of pairs back
         return column.to_pandas(types_mapper=pandas.ArrowDtype)
     if pa.types.is_nested(column.type):
-        return pandas.Series(column.to_pylist(), dtype=object)
+        return pandas.Series([*map(_copied, column)], dtype=object)  # the function may change them
     nullable = {pa.int64(): pandas.Int64Dtype(), pa.bool_(): pandas.BooleanDtype()}
     return column.to_pandas(types_mapper=nullable.get if column.null_count else None)
 
@@ -90,25 +141,8 @@ def arrays_in(answer: Any, rows: int, node: str) -> dict[str, Any]:
     for name, column in columns:
         if name in arrays:
             raise WrongResultsError(f"the function of {node} returned two columns {show(name, 80)}; rename one")
-        arrays[name] = plain_array(column)
+        arrays[name] = column if type(column) is NestedCells else plain_array(column)
     return arrays
-
-
-def check_order(given: dict[str, Any], returned: dict[str, Any], node: str) -> None:
-    """Raise WrongResultsError if several columns show that the given rows have come back in another order."""
-    names = [name for name, array in returned.items() if name in given and array.type == given[name].type]
-    names = [name for name in names if is_plain(given[name].type)]
-    changed = [name for name in names if not given[name].equals(returned[name])]
-    if len(changed) < 2 or any(pc.min_max(given[name]) != pc.min_max(returned[name]) for name in changed):
-        return
-    numbers = [*map(str, range(len(names)))]
-    before, after = (pa.table([each[name] for name in names], names=numbers) for each in (given, returned))
-    order = [(number, "ascending") for number in numbers]
-    if len(before) >= _FEWEST_TO_TELL and before.sort_by(order).equals(after.sort_by(order)):
-        raise WrongResultsError(
-            f"the function of {node} returned its rows in another order, so they would get each other's event "
-            f"times; leave out the sorting, or undo it before you return the table"
-        )
 
 
 def _pandas_columns(frame: Any) -> list[tuple[str, Any]]:
@@ -122,6 +156,8 @@ def _pandas_columns(frame: Any) -> list[tuple[str, Any]]:
 
 
 def _array_of_series(series: Any) -> Any:
+    if series.dtype == object and (nested := nested_cells(series)):
+        return nested
     array = pa.array(series, from_pandas=True)
     values = array.type.value_type if pa.types.is_dictionary(array.type) else array.type
     if getattr(values, "extension_name", None) in ("pandas.period", "pandas.interval"):  # Arrow has only their numbers

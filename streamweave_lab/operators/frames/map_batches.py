@@ -35,9 +35,14 @@ class MapBatches(Step[Any, dict[str, Any]], FunctionNode, TakesColumns):
 
     - `f` returns as many rows as it got, in their order, as a table of pandas, Polars or Arrow. It may add, change and
       drop columns. Each row gets the event time of its position, so do not sort. A sorted pandas frame is put back in
-      order if it has kept its index. Other sorting is refused where the values show it.
+      order if it has kept its index. Other sorting is refused, or gets a warning if `f` changes the values too.
+      If rows have event times and no column of the answer proves their order, the node calls `f` one more time in a
+      run, with the rows of a call backwards.
     - `format` says what `f` gets: "pandas", "polars", or "arrow" for a `pyarrow.Table`. In pandas, whole numbers and
       truth values with gaps have the types Int64 and boolean. NaN in an item, or from pandas, is a missing value.
+      Nested dicts and lists reach pandas as copies of what they were, and leave it so. In Polars and Arrow they are
+      structs and lists, which have the keys and types of all rows of the call; a column that `f` leaves alone goes on
+      as it came.
     - `batch` is the most rows in one call. The node never waits for more, and gives a slow function fewer. So the
       result for a row must not depend on the other rows: use `Window` or `Rolling` for means, ranks and the like.
     - With `config=ShopConfig` the node calls `f(table, config)` with the current configuration.
@@ -47,8 +52,8 @@ class MapBatches(Step[Any, dict[str, Any]], FunctionNode, TakesColumns):
     the call has a float there, and also in pandas while no row has had a value in it.
 
     If `f` raises, it is called again with each half of the rows, until the bad rows are found. These leave by `error`,
-    and all others pass. So `f` may get a row several times, and many bad rows take long.
-    If it returns no table, or another number of rows, all rows of that call leave by `error`.
+    and the others get their result from one more call. So `f` may get a row several times, and many bad rows take long.
+    If that call fails too, or if `f` returns no table or another number of rows, all its rows leave by `error`.
 
     Raises: GraphError if an argument is out of range; MissingExtraError without the extra `tables`.
     """
@@ -103,6 +108,13 @@ class MapBatches(Step[Any, dict[str, Any]], FunctionNode, TakesColumns):
         from streamweave_lab.operators.frames.calls import TableCalls
 
         self._calls = TableCalls(self)
+        self._reported: set[str] = set()
+
+    def _report_doubts(self) -> None:
+        """Give each warning of the calls once. Call this on the event loop."""
+        for event in self._calls.doubts.copy().keys() - self._reported:
+            self._reported.add(event)
+            self.tell(event, f"{self.name}: {self._calls.doubts[event]}", "warning")
 
     def _fields_needed(self) -> frozenset[str]:
         return frozenset()
@@ -119,6 +131,7 @@ class MapBatches(Step[Any, dict[str, Any]], FunctionNode, TakesColumns):
         out, failed = self._calls.outcome(
             self._logic, [batch.items], ends_at_error=getattr(self._outbox, "fails_at_errors", False)
         )
+        self._report_doubts()
         if failed and stopper.stops_at_errors:
             index, error = failed.pop()
             batch, rest = batch.split(index)
