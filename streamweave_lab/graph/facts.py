@@ -105,6 +105,8 @@ class Facts(NamedTuple):
     """If it may leave an item out: the words that follow its name to say why, such as "filtered it out"."""
     optional_ports: Collection[str] = ()
     """The outputs that need no edge, besides those that need none in any node."""
+    gate: str = ""
+    """An optional output that gets only some of the items of `out`. If it has an edge, `out` needs none."""
     resends: bool = False
     """Whether a result may replace an earlier one of its key."""
     sends_versions: bool = False
@@ -178,6 +180,8 @@ class Facts(NamedTuple):
     """
     contents: Callable[[], Any] = lambda: None
     """Returns what it `keeps`, or the items that a source was given; None if there is no such thing yet."""
+    field_names: Callable[[], Collection[Any]] = tuple
+    """Returns the fields that a source's items have, as far as it knows them, also if it has no item."""
     is_live: bool = False
     """Whether it reads from a server or a broker."""
     inputs: Callable[[], Collection[Path]] = tuple

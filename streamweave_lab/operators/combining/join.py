@@ -145,8 +145,9 @@ class IntervalJoin(_Join[L, R, P]):
     With `flat=True` it sends rows instead of pairs: dicts with the fields of both items. A key that has the same name
     on both sides is one column. Other fields of the right item get the suffix `_right` if the left has their name, and
     get it again if that name is taken too. `left_only` and `right_only` then send such rows too, with None for the
-    other side. For an outer join, draw them to the same node as `out`. A row has only the columns seen so far, so a
-    side that has not sent anything yet adds no columns.
+    other side. For an outer join, draw them to the same node as `out`. A side that has not sent anything yet has the
+    columns that its source or a `Select` declares, as a table or a header does. If none are known, it adds none, and a
+    left side that ends so gets a warning.
 
     An item is late, and leaves by `late`, if it is earlier than the last multiple of `every` seconds that the frontier
     has passed. The frontier promised downstream advances in the same steps. A greater `every` is less work if a stream

@@ -262,6 +262,8 @@ class Zip(Node, Outlet[P], Generic[L, R, P]):
         """Send the items without a partner."""
         self._send_unpaired("left")
         self._send_unpaired("right")
+        if self._flat_rows:
+            self._flat_rows.warn_of_silent_input()
         self.holds = 0
 
     def _send_unpaired(self, port: str) -> None:

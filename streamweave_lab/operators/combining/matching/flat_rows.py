@@ -5,20 +5,25 @@ With the key "id", the pair `({"id": 7, "at": 1}, {"id": 7, "at": 5})` becomes `
 No schema is declared, so the columns are learned from the items. The join passes each arriving batch through
 `with_fields`, and later calls `row`, `rows` or `alone` for its results. A snapshot of the join has the field names of
 each input under "fields".
+
+If a row is due before an input has had an item, the nodes before that input are asked for their fields.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import cache
 from itertools import repeat, starmap
 from typing import Any
 
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.stopping import each_item
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.port import Out
 from streamweave_lab.showing import show
 
 Row = dict[str, Any]
@@ -90,6 +95,8 @@ class FlatRows:
     def row(self, *items: Any) -> Row:
         """Return the row for an item of each input. None stands for an input without an item."""
         if self._columns_last_sent is not self._columns:  # fields were added since the last row
+            if silent := [port for port, columns in self._columns.items() if not columns]:
+                self._add_fields({port: _fields_expected(self._node, port) for port in silent})
             self._warn_of_renamed()
         row: dict[Any, Any] = self._empty_row.copy()
         for index, port, renamed in self._renamed:
@@ -106,6 +113,18 @@ class FlatRows:
     def alone(self, port: str, items: Iterable[Any]) -> list[Row]:
         """Return rows for items without a match. The columns of the other inputs have missing values."""
         return list(map(self.row, *(items if each == port else repeat(None) for each in self._columns)))
+
+    def warn_of_silent_input(self) -> None:
+        """Warn at the end if rows were sent, but the fields of the first input have never become known."""
+        first, *others = self._columns
+        names = [name for port in others for name in self._columns[port] if name not in self._shared_key_fields[port]]
+        if self._columns_last_sent is not None and not self._columns[first] and names:
+            message = (
+                f"{self._node.name} has had no item on {first}, and cannot know its fields. So its rows lack those "
+                f"columns, and {show(names[0], 80)} has no suffix, even if {first} has such a field; name the fields "
+                f"with a sw.Select before {first}"
+            )
+            self._node.tell("data.fields_unknown", message, "warning")
 
     def snapshot(self) -> dict[str, list[Any]]:
         """Return the fields of each input."""
@@ -164,6 +183,32 @@ class FlatRows:
                         f"{show(new_column, 80)}; rename one of the two before the join"
                     )
                     self._node.tell("data.column_renamed", message, "warning")
+
+
+def _fields_expected(node: Node, port: str) -> list[Any]:
+    """Return the fields that the items of an input would have, as far as the nodes before it declare them."""
+    if (core := getattr(node._outbox, "core", None)) is None:
+        return []
+    edges = (core.graph._whole or core.graph).edges  # a shard has only some of the nodes
+
+    @cache
+    def coming_to(name: str, port: str) -> list[Any]:
+        senders = (edge.source for edge in edges if (edge.target.node.name, edge.target.name) == (name, port))
+        return [*dict.fromkeys(field for sender in senders for field in leaving(sender))]
+
+    def leaving(port: Out[Any]) -> Iterable[Any]:
+        name = port.node.name
+        facts = facts_of(core.by_name[name].node if name in core.by_name else port.node)
+        if port.name in ("error", "late"):
+            return ()
+        if (named := facts.picks or facts.columns) is not None:
+            return named
+        if not port.node.inputs:
+            return facts.field_names()
+        passed = (field for each in port.node.inputs for field in coming_to(name, each))
+        return [*passed, *facts.adds] if facts.passes_fields else ()
+
+    return coming_to(node.name, port)
 
 
 def saved_fields(flat: FlatRows | None) -> dict[str, Any]:

@@ -52,6 +52,8 @@ class JoiningNode(HoldingNode):
     def finished(self) -> None:
         """Send the results of all items that still wait, because no other item can come any more."""
         self._advance_to(inf)
+        if self._flat_rows:
+            self._flat_rows.warn_of_silent_input()
 
     def _new_flat_rows(self) -> FlatRows | None:
         keys = {port: argument.read for port, argument in self._key_arguments.items()}

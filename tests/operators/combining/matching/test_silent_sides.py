@@ -1,0 +1,76 @@
+"""A flat join has the columns of pandas also if one side sends nothing."""
+
+import pandas as pd
+import polars as pl
+import pyarrow as pa
+import pytest
+
+import streamweave_lab as sw
+
+LEFT = pd.DataFrame({"at": [1], "id": [1], "amount": [5], "who": ["a"]})
+RIGHT = pd.DataFrame({"at": [2, 3], "id": [2, 3], "amount": [7, 8]})
+JOINS = [
+    lambda: sw.IntervalJoin("join", on="id", within=(0, 9), flat=True),
+    lambda: sw.WindowJoin("join", size=sw.Tumbling(seconds=9), on="id", flat=True),
+]
+
+
+def replay(name, rows):
+    return sw.Replay(name, rows, time="at")
+
+
+def nothing(source):
+    return source >> sw.Filter("none", sw.col("id") < 0)
+
+
+SILENT = {
+    "pandas": lambda frame, _: replay("silent", frame[:0]),
+    "polars": lambda frame, _: replay("silent", pl.from_pandas(frame[:0])),
+    "arrow": lambda frame, _: replay("silent", pa.Table.from_pandas(frame[:0])),
+    "filtered list": lambda frame, _: nothing(replay("silent", frame.to_dict("records"))),
+    "select": lambda frame, _: replay("silent", []) >> sw.Select("fields", *frame),
+    "assign": lambda frame, _: (
+        replay("silent", frame[:0].iloc[:, :-1]) >> sw.Assign("more", **{frame.columns[-1]: sw.lit(1)})
+    ),
+}
+
+
+def outer(join, left, right):
+    out = sw.Collect("out")
+    ends = (port >> out for port in (join.out, join.left_only, join.right_only))
+    return sw.Graph("job", left >> join.left, right >> join.right, *ends).run_to_end()["out"].items
+
+
+def records(frame):
+    return frame.astype(object).where(frame.notna(), None).to_dict("records")
+
+
+@pytest.mark.parametrize("join", JOINS)
+@pytest.mark.parametrize("silent", SILENT)
+@pytest.mark.filterwarnings("ignore:.*match")
+def test_an_outer_join_with_an_empty_side_is_that_of_pandas(join, silent, tmp_path):
+    options = {"on": "id", "how": "outer", "suffixes": ("", "_right")}
+    rows = outer(join(), SILENT[silent](LEFT, tmp_path), replay("right", RIGHT))
+    assert rows == records(LEFT[:0].merge(RIGHT, **options))
+    rows = outer(join(), replay("left", LEFT), SILENT[silent](RIGHT, tmp_path))
+    assert rows == records(LEFT.merge(RIGHT[:0], **options))
+
+
+@pytest.mark.filterwarnings("ignore:.*match")
+def test_an_enrich_with_an_empty_table_has_its_columns():
+    join = sw.Enrich("join", on="id", flat=True)
+    paths = replay("items", LEFT) >> join.in_, replay("rows", RIGHT[:0]) >> join.table, join >> sw.Collect("out")
+    expected = pd.merge(LEFT, RIGHT[:0], on="id", how="left", suffixes=("", "_right"))
+    assert sw.Graph("job", *paths).run_to_end()["out"].items == records(expected)
+
+
+@pytest.mark.parametrize("join", [*JOINS, lambda: sw.Zip("join", flat=True)])
+def test_a_left_side_whose_fields_nobody_knows_gets_one_warning(join, recwarn):
+    assert outer(join(), replay("left", []), replay("right", RIGHT)) == records(RIGHT)
+    assert sum("sw.Select before left" in str(each.message) for each in recwarn) == 1
+
+
+@pytest.mark.parametrize(("left", "right"), [(LEFT, []), ([], [])])
+def test_no_warning_comes_if_no_field_can_be_in_the_wrong_column(left, right, recwarn):
+    outer(JOINS[0](), replay("left", left), replay("right", right))
+    assert not any("sw.Select" in str(each.message) for each in recwarn)
