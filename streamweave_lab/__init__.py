@@ -29,7 +29,7 @@ from streamweave_lab.extras import optional as _optional
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.checks.familiar_names import hint_for
 from streamweave_lab.graph.completion import complete_nodes as _complete_nodes
-from streamweave_lab.graph.fields.expressions import Expression, coalesce, col, lit, when
+from streamweave_lab.graph.fields.expressions import Expression, coalesce, col, from_epoch, lit, when
 from streamweave_lab.graph.fields.settings import setting
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, Step
@@ -250,6 +250,7 @@ __all__ = [
     "errors",
     "first",
     "fold",
+    "from_epoch",
     "last",
     "list_savepoints",
     "lit",

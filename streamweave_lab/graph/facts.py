@@ -23,6 +23,7 @@ from streamweave_lab.graph.own_names import as_defined
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from streamweave_lab.graph.fields.expressions import Expression
     from streamweave_lab.graph.node import Node
 
 
@@ -88,6 +89,8 @@ class Facts(NamedTuple):
     """
     adds: Collection[str] = ()
     """The fields of its rows that it makes itself."""
+    formulas: Mapping[str, Expression | None] = MappingProxyType({})
+    """Those of them that it calculates one after the other, each with its expression; None for a function."""
     picks: Mapping[str, str] | None = None
     """If its rows have only some fields of an item: for each, its name in the item."""
     columns: Collection[str] | None = None

@@ -24,6 +24,7 @@ from streamweave_lab.graph.drawing.shape import plain_text, shape_of, size_text
 from streamweave_lab.graph.fields.declarations import why_name_is_taken
 from streamweave_lab.graph.fields.no_values import NoValue
 from streamweave_lab.graph.fields.settings import samples_in
+from streamweave_lab.graph.fields.source_zones import clock_binders
 from streamweave_lab.graph.fields.tracing import field_uses
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item, show_item
 from streamweave_lab.graph.node import Node
@@ -143,6 +144,7 @@ class Graph(OwnNames):
         self._membership = membership_in(owner, parts, self._membership)
         self._declarations = declarations_in(self.nodes.values())  # of each `sw.setting`, by name
         self._field_uses = field_uses(self.nodes.values(), self.edges, {})
+        self._clock_binders = clock_binders(self.nodes.values(), self.edges)
         self.supervise = supervision_in(parts) | as_supervisions("graph", name, self.nodes, supervise or {})
         self._quiet = as_quiet(name, self.nodes, quiet or {})
         self._max_ages = as_max_ages(name, self.nodes, {} if max_age is None else max_age)

@@ -39,7 +39,7 @@ class SetTime(TimeOrigin, Step[T, T], TakesColumns):
 
     - `time` is the name of a field, or a function of the item. Its value is a number of seconds, a datetime or ISO
       text. An item without a valid time leaves by the port `error`.
-    - `date_format` is a format of strptime, for text that is not ISO. It must include a year.
+    - `date_format` is a format as for `.str.to_datetime`, for text such as "01/03/2024". It must include a year.
     - `zone` is the time zone of values that have none.
     - `lag` is how far the watermark stays behind the newest item. `run.lateness()` recommends a value.
     - `ahead` is how many seconds a time may be in the future. A later item leaves by `error`.

@@ -293,7 +293,7 @@ def test_a_trace_names_the_item_that_has_moved_its_watermark():
     assert (scene.lags, list(scene.stairs), scene.has_several_sources) == ({"timed": "5 s"}, ["timed"], False)
 
 
-@pytest.mark.parametrize(("date_format", "words"), [("%b %d %H:%M", "has no year"), ("%Y-%m-%d %Z", "ignores %Z")])
+@pytest.mark.parametrize(("date_format", "words"), [("%b %d %H:%M", "has no year"), ("%Y-%m-%d %Q", "%Q is unknown")])
 def test_a_format_that_would_give_wrong_times_is_refused(date_format, words):
     with pytest.raises(sw.errors.GraphError, match=words):
         sw.SetTime("timed", time="at", date_format=date_format)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from datetime import timedelta
+from datetime import timedelta, tzinfo
 from functools import partial
 from typing import Any
 
@@ -14,7 +14,7 @@ import pyarrow.compute as pc
 from streamweave_lab.clock import NAIVE_EPOCH, UTC_EPOCH
 from streamweave_lab.columns.arrays import from_numpy
 from streamweave_lab.columns.batch import Columns
-from streamweave_lab.columns.evaluation import Work, values_of
+from streamweave_lab.columns.evaluation import Work, of_inputs, values_of
 from streamweave_lab.columns.groups import Groups
 from streamweave_lab.columns.operations.distinct import (
     method_of_vectors,
@@ -29,10 +29,12 @@ from streamweave_lab.columns.operations.zones import (
     offsets_at_readings,
 )
 from streamweave_lab.columns.vector import (
+    INT64_LIMIT,
     TIME_KINDS,
     Array,
     Vector,
     distinct_of,
+    largest,
     microseconds_of,
     numbers_of,
     vector_of,
@@ -40,9 +42,11 @@ from streamweave_lab.columns.vector import (
 from streamweave_lab.graph.checks.zones import zone_name
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.on_columns import AllNeedRows
-from streamweave_lab.graph.operations.methods import constant_arguments
+from streamweave_lab.graph.operations.methods import constant_arguments, zone_of_local_times
+from streamweave_lab.graph.values import offsets as on_rows
 from streamweave_lab.graph.values import time_texts
-from streamweave_lab.graph.values.dates import period_of, zone_named
+from streamweave_lab.graph.values.dates import MICROSECONDS_IN, as_datetime, period_of, zone_named
+from streamweave_lab.graph.values.time_parser import DIRECTIVE, spelt_out
 
 _SPAN_BY_DIRECTIVES = {"f": 1, "ScX": SECOND, "M": 60 * SECOND, "HIp": 3600 * SECOND}
 """For how long the text of a format stays the same, by its finest directive. Without any, it does so for a day."""
@@ -59,9 +63,19 @@ def _of_times(calculate: Callable[..., Vector], *, needs_zone: bool = True) -> W
         if vector.missing is not None:  # their 1970 would make the distinct days slow to find
             filling = vector.values[vector.missing.argmin()]
             vector = vector._replace(values=np.where(vector.missing, filling, vector.values))
+        lacks_zone = vector.kind == "local time" and expression._operation.reads_zone
+        if lacks_zone and (zone := zone_of_local_times(expression)):
+            vector = _on_clock_of(zone, vector)
         return calculate(with_zone(vector, expression.operands[0], columns) if needs_zone else vector, *arguments)
 
     return work
+
+
+def _on_clock_of(zone: tzinfo, vector: Vector) -> Vector:
+    instants = vector.values - (offsets := offsets_at_readings(vector.values, zone))
+    if np.any(offsets_at_instants(instants, zone) != offsets):  # an instant cannot keep a reading that the clocks skip
+        raise ValueError
+    return vector._replace(kind="instant", values=instants, zone=zone_name(zone))
 
 
 def with_zone(vector: Vector, expression: Expression, columns: Columns) -> Vector:
@@ -127,9 +141,46 @@ def truncate(vector: Vector, every: str | timedelta) -> Vector:
 
 
 @_of_times
+def offset_by(vector: Vector, by: str) -> Vector:
+    """Return the times moved, by the same steps as on rows."""
+    months, days, microseconds = on_rows.offset_of(by)
+    if vector.is_cut:
+        raise TypeError
+    values = vector.values
+    if months or days:
+        readings = _readings(vector)
+        old_days, codes = distinct_of(readings // DAY)
+        dates = [on_rows.offset_by(each, f"{months}mo") for each in old_days.astype("datetime64[D]").tolist()]
+        values = readings + (np.array(dates, "datetime64[D]").view(np.int64) - old_days + days).take(codes) * DAY
+    if (months or days) and vector.zone not in (None, "UTC"):
+        zone = zone_named(vector.zone)
+        before, after = (offsets_at_readings(values, zone, fold) for fold in (0, 1))
+        values = values - before
+        for row in np.flatnonzero(before != after).tolist():  # the clocks skip or repeat these few
+            start = (UTC_EPOCH + vector.values.item(row) * MICROSECOND).astimezone(zone)
+            values[row] = microseconds_of(as_datetime(on_rows.offset_by(start, by))) - microseconds
+    return vector_of("the result", from_numpy(values + microseconds, vector.missing, pa.timestamp("us", vector.zone)))
+
+
+@of_inputs
+def from_epoch(expression: Expression, vector: Vector, *others: Vector) -> Vector:
+    """Return the times for numbers of units since 1970."""
+    unit = expression.operands[1]
+    if others or vector.kind not in ("int", "float"):
+        return method_of_vectors(expression, vector, *others)
+    numbers = vector.values if vector.missing is None else np.where(vector.missing, 0, vector.values)
+    if largest(numbers) * MICROSECONDS_IN[unit] >= INT64_LIMIT:
+        raise OverflowError
+    counts = (numbers * MICROSECONDS_IN[unit]).astype(np.int64) // (1000 if unit == "ns" else 1)
+    if unit == "d":
+        return method_of_vectors(expression, Vector("int", counts, vector.missing))
+    return vector_of("the result", from_numpy(counts, vector.missing, pa.timestamp("us")))
+
+
+@_of_times
 def strftime(vector: Vector, date_format: str) -> Vector:
     """Return the times as texts. Python writes one time of each group that must have the same text."""
-    letters = {each[-1] for each in time_texts.DIRECTIVE.findall(time_texts.spelt_out(date_format))}
+    letters = {each[-1] for each in DIRECTIVE.findall(spelt_out(date_format))}
     if vector.is_cut and "f" in letters:
         raise TypeError
     span = next((span for some, span in _SPAN_BY_DIRECTIVES.items() if letters.intersection(some)), DAY)

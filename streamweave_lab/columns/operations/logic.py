@@ -28,10 +28,10 @@ from streamweave_lab.columns.vector import (
 from streamweave_lab.graph.fields import on_rows
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import is_condition, of_two_values
-from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.operations.text_tests import FEW_TEXTS, sought_texts
 from streamweave_lab.graph.values.comparing import truth_of
 from streamweave_lab.graph.values.equality import float32_of
+from streamweave_lab.graph.values.time_parser import parse_time
 
 
 def condition(expression: Expression, columns: Columns) -> Vector:
@@ -160,7 +160,7 @@ def _compare(expression: Expression, left: Vector, right: Vector) -> Array:
         return truth_of_each(lambda value: compare_as_rows(value, constant), left)
     # NumPy does the rest. A time may be compared with "2024-03-01" or with a date.
     if isinstance(constant, str):
-        right = repeated(from_iso(constant), len(left.values))
+        right = repeated(parse_time(constant), len(left.values))
     elif type(constant) is date:
         right = repeated(datetime.combine(constant, time()), len(left.values))
     values = left.values

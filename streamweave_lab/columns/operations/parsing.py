@@ -35,8 +35,8 @@ from streamweave_lab.graph.checks.zones import zone_name
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.operations.methods import constant_arguments
-from streamweave_lab.graph.values import time_texts
 from streamweave_lab.graph.values.dates import zone_named
+from streamweave_lab.graph.values.time_parser import plain_formats
 
 _ISO = r"^\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d{1,6})?)?(Z|[+-]\d\d(:?\d\d)?)?)?$"
 """The ISO texts that Arrow and Python read alike."""
@@ -71,8 +71,7 @@ def to_date(expression: Expression, columns: Columns) -> Vector:
 def _times(array: Any, date_format: str | None) -> Vector | None:
     if pa.types.is_timestamp(array.type):  # the source has read them already
         return vector_of("the result", array)
-    formats = (None,) if date_format is None else time_texts.formats_for_strptime(date_format)
-    return next(filter(None, (quickly_parsed(array, each) for each in formats)), None)
+    return quickly_parsed(array, date_format)
 
 
 def quickly_parsed(texts: Any, date_format: str | None) -> Vector | None:
@@ -80,7 +79,10 @@ def quickly_parsed(texts: Any, date_format: str | None) -> Vector | None:
     if texts.type != pa.string() or texts.null_count == len(texts):
         return None
     present = texts.drop_null() if texts.null_count else texts
-    iso = _proven_iso(present) if date_format is None else _as_iso(present, date_format)
+    if date_format is None:
+        iso = _proven_iso(present)
+    else:
+        iso = next(filter(None, (_as_iso(present, each) for each in plain_formats(date_format))), None)
     if iso is None:
         return None
     try:

@@ -131,11 +131,11 @@ def contains(texts: Any, pattern: str, literal: bool) -> Any:
 @_ByArrow
 def replace(texts: Any, pattern: str, value: str, literal: bool, most: int = -1) -> Any:
     """Replace some matches, or all."""
-    if not pattern or ("$" in value and not literal):
+    if not pattern or (not literal and ("$" in value or "\\" in value)):
         return None
     if literal or _SPECIAL.isdisjoint(pattern):
         return pc.replace_substring(texts, pattern, value, max_replacements=max(most, -1))
-    if most >= 0 or "\\" in value or re.search(pattern, ""):  # the two differ after an empty match
+    if most >= 0 or re.search(pattern, ""):  # the two differ after an empty match
         return None
     return _by_pattern(texts, pattern, lambda distinct: pc.replace_substring_regex(distinct, pattern, value))
 

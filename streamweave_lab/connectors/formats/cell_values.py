@@ -11,11 +11,21 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
-from datetime import datetime, time, timedelta
+from datetime import datetime, timedelta
 
 from streamweave_lab.graph.items.date_formats import format_advice
 from streamweave_lab.graph.items.number_dates import EXCEL
 from streamweave_lab.graph.values.casting import TRUTH_WORDS
+from streamweave_lab.graph.values.time_parser import (
+    ISO_CLOCK,
+    ISO_DAY,
+    SPAN,
+    ZoneNameError,
+    clear_date_in,
+    from_iso,
+    parse_clock,
+    parse_time,
+)
 
 MISSING = frozenset({"", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "\\N"})
 """The texts that stand for a missing value."""
@@ -57,34 +67,9 @@ _ROWS_FOR_LOCALE = 20
 _DATE = re.compile(r"(\d{4}|\d\d?)([-./])(\d\d?)\2(\d{4}|\d\d?)(?:,?[ T](\d\d?:\d\d.*))?", re.ASCII)
 """31.12.2026 or 2026/12/31 17:00. The groups are: first number, separator, second and third number, time of day."""
 TRUTH = TRUTH_WORDS
-_MONTHS = "january february march april may june july august september october november december".split()  # noqa: SIM905 - one line
-_MONTH_NUMBERS = {name[:length]: number for number, name in enumerate(_MONTHS, 1) for length in (3, 9)} | {"sept": 9}
-"""By short name, such as "jan", and by full name, which has at most 9 letters."""
-_MONTH = rf"(?P<month>{'|'.join(_MONTH_NUMBERS)})\.?"
-_DAY = r"(?P<day>\d\d?)(?:st|nd|rd|th|\.)?"
-# Each may have a weekday before it, and a time of day after it.
-_DATES_IN_WORDS = [
-    re.compile(
-        rf"(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? )?{date}(?:(?:,? +| at |[T:])(?P<clock>\d\d?:\d\d.*))?",
-        re.ASCII | re.IGNORECASE,
-    )
-    for date in (
-        rf"{_DAY}[-/ ]?{_MONTH},?[-/ ]?(?P<year>\d{{4}}|\d\d)",  # 1 Mar 2026, 01-Mar-26
-        rf"{_MONTH}[-/ ]+{_DAY}(?:, ?|[-/ ])(?P<year>\d{{4}})",  # March 1st, 2026
-        rf"(?P<year>\d{{4}})[-/ ]{_MONTH}[-/ ]{_DAY}",  # 2026-Mar-01
-    )
-]
 _SERIAL_DATE = re.compile(r"\d{1,7}(?:[.,](\d+))?", re.ASCII)
-# A text must match one of the next two patterns before `fromisoformat` gets it, which accepts too much: it reads 10.30
-# as ten o'clock and 0.3 seconds, the zone of 2024-01-02+01:00 as a time of day, the week 2024-W01 as its Monday, the
-# span 10:00-11:00 as a time with a zone, and some Unix times as dates.
-_ISO_TIME = re.compile(
-    r"(?!\d\d:\d\d ?-\d\d:\d\d$)\d\d(?:(:?)\d\d(?:\1\d\d(?:[.,]\d+)?)?)?(?: ?(?:Z|[-+]\d\d(?::?[0-5]\d){0,2}))?",
-    re.ASCII,
-)
-_ISO_MOMENT = re.compile(
-    rf"\d{{4}}(?:-\d\d-\d\d|\d{{4}}|-?W\d\d-?\d)(?:[Tt_ ]{_ISO_TIME.pattern}|T\d\d:\d\d-\d\d:[0-5]\d)?", re.ASCII
-)
+_ISO_MOMENT = re.compile(rf"{ISO_DAY}(?:(?:T|[t_ ](?!{SPAN})){ISO_CLOCK})?", re.ASCII)
+"""The ISO texts that can only be times, unlike the week 2024-W01, or a day with the span 10:00-11:00."""
 _PLAIN_MOMENTS = re.compile(r"(?:\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:[0-5]\d)?;)+", re.ASCII)
 """Any number of times such as 2026-03-01T17:05:30Z, each followed by a semicolon."""
 
@@ -182,15 +167,8 @@ def is_code(text: str) -> bool:
 def is_date(text: str) -> bool:
     """Return whether the text has the form of a date with a year of four digits or a month's name, and any time."""
     if (match := _DATE.fullmatch(text)) is None:
-        return _date_in_words(text) is not None
+        return clear_date_in(text) is not None
     return (len(match[1]) == 4) != (len(match[4]) == 4)  # the year is either first or last
-
-
-def _date_in_words(text: str) -> re.Match[str] | None:
-    for pattern in _DATES_IN_WORDS:
-        if match := pattern.fullmatch(text):
-            return match
-    return None
 
 
 def fit_format(texts: Collection[str], date_format: str, *, is_time: bool) -> bool:
@@ -198,7 +176,9 @@ def fit_format(texts: Collection[str], date_format: str, *, is_time: bool) -> bo
     if date_format == EXCEL:  # any number would fit
         return is_time and all(map(_SERIAL_DATE.fullmatch, texts))
     try:
-        moments = {text: datetime.strptime(text, date_format) for text in texts}
+        moments = {text: parse_time(text, date_format) for text in texts}
+    except ZoneNameError:  # each cell will be refused with the remedy
+        return is_time
     except ValueError:
         return False
     # strptime also takes the amount 202411 for a date of "%Y%m%d". So digits alone count only if the format
@@ -248,27 +228,25 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
     `day_first` is None if the order of day and month is not known.
     """
     if date_format:
-        with suppress(ValueError):
-            return _from_serial(text) if date_format == EXCEL else datetime.strptime(text, date_format)
-    if _ISO_MOMENT.fullmatch(text):
         try:
-            return datetime.fromisoformat(text)
+            return _from_serial(text) if date_format == EXCEL else parse_time(text, date_format)
+        except ZoneNameError as error:
+            raise DateFormatError(error) from None
         except ValueError:
             pass
+    with suppress(ValueError):
+        if is_iso(text):
+            return from_iso(text)
     if date_format:
         raise DateFormatError(f"does not fit date_format={date_format!r}; it needs {format_advice(text)}")
     readings = set()
-    if (match := _DATE.fullmatch(text)) and is_date(text):
+    if (match := _DATE.fullmatch(text)) and len(match[1]) < len(match[4]) == 4:
         for order in _year_month_day(match, day_first):
             with suppress(ValueError):
-                readings.add(datetime.combine(datetime(*order), read_time(match[5] or "00:00")))
-    elif match := _date_in_words(text):
-        year, month = int(match["year"]), _MONTH_NUMBERS[match["month"].lower()]
-        if len(match["year"]) == 2:
-            year += 2000 if year < 69 else 1900  # as strptime does
+                readings.add(datetime.combine(datetime(*order), parse_clock(match[5] or "00:00")))
+    elif (match := clear_date_in(text)) and not re.match(SPAN, match["clock"] or ""):
         with suppress(ValueError):
-            day = datetime(year, month, int(match["day"]))
-            readings.add(datetime.combine(day, read_time(match["clock"] or "00:00")))
+            return parse_time(text)
     if len(readings) == 1:
         return readings.pop()
     if readings:
@@ -277,10 +255,8 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
 
 
 def _year_month_day(match: re.Match[str], day_first: bool | None) -> list[tuple[int, int, int]]:
-    """Return the one or two ways to read a match of `_DATE`."""
+    """Return the one or two ways to read a match of `_DATE` that ends with the year."""
     first, second, last = int(match[1]), int(match[3]), int(match[4])
-    if len(match[1]) == 4:
-        return [(first, second, last)]
     if day_first is False:
         return [(last, first, second)]
     if day_first or match[2] == ".":  # dates with dots begin with the day
@@ -293,24 +269,8 @@ def read_plain_moments(texts: Sequence[str]) -> list[datetime] | None:
     different = set(texts)
     if not _PLAIN_MOMENTS.fullmatch(";".join(different) + ";"):
         return None
-    moments = dict(zip(different, map(datetime.fromisoformat, different), strict=True))
+    moments = dict(zip(different, map(from_iso, different), strict=True))
     return list(map(moments.__getitem__, texts))
-
-
-def read_time(text: str) -> time:
-    """Read a time of day such as 17:05:30 or 5:05 PM. Raises: ValueError."""
-    if text[1:2] == ":":  # an hour of one digit
-        text = "0" + text
-    text = text.upper().replace(" UTC", "Z").replace(" GMT", "Z")
-    digits = text[:-2].strip() if text.endswith(("AM", "PM")) else text
-    if _ISO_TIME.fullmatch(digits):
-        with suppress(ValueError):
-            clock = time.fromisoformat(digits)
-            if digits == text:  # without AM or PM
-                return clock
-            if clock.hour <= 12:
-                return clock.replace(hour=clock.hour % 12 + (12 if text.endswith("PM") else 0))
-    raise ValueError("is not a time of day")
 
 
 def read_truth(text: str) -> bool:

@@ -27,6 +27,7 @@ from streamweave_lab.connectors.formats.cell_values import Exact
 from streamweave_lab.connectors.formats.json_rows import JSONRows
 from streamweave_lab.connectors.formats.record_types import Field, is_model
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.values.time_parser import parse_clock
 
 _ARRAY_DECODERS: dict[tuple[Any, bool], msgspec.json.Decoder[Any]] = {
     (int, False): msgspec.json.Decoder(list[int]),
@@ -194,7 +195,7 @@ class Column:
         if self._is_text:
             return kind(text, "utf-8") if kind in (bytes, bytearray) else str(text)
         if kind in (bool, time):
-            return cell_values.read_truth(text) if kind is bool else cell_values.read_time(text)
+            return cell_values.read_truth(text) if kind is bool else parse_clock(text)
         if not text and not self.field.required:
             raise MissingError
         if text in self._choices:

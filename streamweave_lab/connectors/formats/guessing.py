@@ -25,6 +25,7 @@ from streamweave_lab.connectors.formats.record_types import Field
 from streamweave_lab.connectors.formats.shared_types import TypeWatch
 from streamweave_lab.graph.fields.uses import FieldUses, Use
 from streamweave_lab.graph.items.number_dates import EXCEL
+from streamweave_lab.graph.values.time_parser import plain_formats
 
 KINDS: dict[str, Any] = {kind.__name__: kind for kind in (str, int, float, bool, date, datetime)}
 GIVEN_KINDS = KINDS | {"Decimal": Decimal}
@@ -50,7 +51,7 @@ def guess_kind(texts: set[str], spelling: Spelling, use: Use = Use.NONE) -> str:
     if not texts:
         return ""
     if (date_format := spelling.date_format) and cell_values.fit_format(texts, date_format, is_time=Use.TIME in use):
-        has_clock = date_format == EXCEL or any(code in date_format for code in ("%H", "%I", "%X", "%c"))
+        has_clock = date_format == EXCEL or any(f"%{code}" in plain_formats(date_format)[0] for code in "HIXc")
         return "datetime" if has_clock else "date"
     shapes = cell_values.number_shapes(texts)  # "23.5" and "47.9" both become "11.1", which leaves few to check
     # A "code" is a number such as 01067 that would lose characters if it were converted.

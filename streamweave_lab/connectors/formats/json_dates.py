@@ -18,6 +18,7 @@ from streamweave_lab.connectors.formats.record_types import fields_of
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.uses import NO_USES, Use
+from streamweave_lab.graph.values.time_parser import parse_clock
 
 _MIN_ISO_OBJECTS = 20
 """`learn` stops after this many objects if none has a date in another form."""
@@ -136,7 +137,7 @@ class JSONDates:
         if (text := str(cell).strip()) in cell_values.MISSING:
             return None
         found: date | time
-        found = cell_values.read_time(text) if kind is time else cell_values.read_moment(text, None, self.day_first)
+        found = parse_clock(text) if kind is time else cell_values.read_moment(text, None, self.day_first)
         if kind is date and isinstance(found, datetime):
             if found.time() != time():
                 raise ValueError("has a time of day, but the field is a date")

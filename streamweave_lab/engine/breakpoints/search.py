@@ -108,7 +108,12 @@ class Search:
     def _compile(self, when: Expression) -> Callable[[Any], object]:
         """Use an expression on columns, and return its function for rows."""
         self._on_columns = _empty_as_missing(when) if self._has_cells else when
-        return condition_of(_reading_numerals(self._on_columns))
+        for_rows = _reading_numerals(self._on_columns)
+        graph = self.graph._whole or self.graph
+        receivers = (edge.target.node.name for edge in graph.edges if str(edge.source) == self._port)
+        if with_clocks := graph._clock_binders.get(next(receivers, "")):  # the zone of the source
+            self._on_columns, for_rows = with_clocks(self._on_columns), with_clocks(for_rows)
+        return condition_of(for_rows)
 
     def _use_expression(self, when: Expression) -> str:
         test = self._compile(when)
@@ -228,6 +233,9 @@ class Search:
             self._warning = self._texts.secrets.hide(sentence)
             message = f"the breakpoint at {self._port}: {sentence}"
             self._events.add("data.breakpoint_problem", message, level="warning", port=self._port)
+
+    def warn_of_zone(self, expression: object) -> None:
+        """Do nothing: a condition changes no result."""
 
     def warn_of_tie(self) -> None:
         """Do nothing: a condition ranks no items."""

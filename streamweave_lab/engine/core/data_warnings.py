@@ -1,9 +1,10 @@
 """DataWarnings: what one node of a run does about doubtful data that its expressions meet.
 
-Each node has one such object. Expressions such as `sw.col("temp")` call that of the running node, for three things:
+Each node has one such object. Expressions such as `sw.col("temp")` call that of the running node, for four things:
 
 - `warn` reports an ambiguous value, once for each message.
 - `warn_of_tie` reports that shards may have changed which of two equally good items wins.
+- `warn_of_zone` reports that times without a zone count as UTC, although a source has another `zone=`.
 - `excuses` decides about a row that lacks a field. The field may be optional, or its name may be misspelt. If the graph
   does not show which, the row passes with a missing value, and the absence is counted. When enough rows have lacked the
   field and none has had it, or when the input ends, a warning names the field.
@@ -13,11 +14,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.core.watchers.watcher import Watcher
 from streamweave_lab.graph.fields.fields import hint_for, names_in, similar_names
 from streamweave_lab.graph.fields.optional import Presence, presence_of
+from streamweave_lab.graph.fields.source_zones import zone_given_to
+from streamweave_lab.graph.items.date_formats import is_utc
+from streamweave_lab.graph.walks import nodes_before
 from streamweave_lab.showing import show
 from streamweave_lab.status.losses import SHARD_ORDER
 
@@ -75,6 +80,22 @@ class DataWarnings(Watcher):
         graph, name = self._runner.core.graph, self._runner.node.name
         if name in graph._tie_warnings:
             self._runner.tell(SHARD_ORDER, graph._tie_warnings.pop(name), "warning")
+
+    def warn_of_zone(self, expression: object) -> None:
+        """Report that an expression takes times for UTC, if a source before the node was given another zone."""
+        for source, zone in self._zones_before[:1]:
+            self.warn(
+                "data.unknown_zone",
+                f"{expression} takes times without a zone for UTC, although {source} has the zone {zone}; put "
+                f'.dt.replace_time_zone("{zone}") before the conversion, or .dt.replace_time_zone("UTC") if they are '
+                f"in UTC",
+            )
+
+    @cached_property
+    def _zones_before(self) -> list[tuple[str, str]]:
+        graph = self._runner.core.graph
+        zones = {node.name: zone_given_to(node) for node in nodes_before(graph._whole or graph, self._runner.node.name)}
+        return [(name, str(zone).removeprefix("UTC")) for name, zone in zones.items() if zone and not is_utc(zone)]
 
     def excuses(self, name: str, row: Any, was_found: Callable[[], bool], *, is_nested: bool) -> bool:
         """Return whether `row` may lack the field `name`, which then counts as a missing value. If not, it is an error.

@@ -159,7 +159,7 @@ class Core(BarrierTracker):
         self.progress = Frontier(self.sinks)
         """The frontier of the run: the event time that all sinks have reached."""
         self.field_uses = graph._field_uses_under(config)
-        tell_of_uses(nodes, self.field_uses)  # sources of texts learn which fields to convert
+        tell_of_uses(nodes, self.field_uses, (graph._whole or graph)._clock_binders)
         self.columns = self._plan_columns(ordered)
         """Says which nodes get whole columns instead of rows."""
         self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]

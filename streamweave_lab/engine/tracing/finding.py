@@ -18,6 +18,7 @@ from typing import Any
 from streamweave_lab.engine.tracing.steps import Step
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.graph.values.time_parser import from_iso
 from streamweave_lab.grouping import grouped
 from streamweave_lab.operators.replay.tables import table_in
 from streamweave_lab.operators.values.dataframes import columns_of_items
@@ -119,7 +120,7 @@ def _read_like(value: Any, other: Any) -> Any:
     if not value:
         return None
     if isinstance(other, date):
-        return datetime.fromisoformat(value)
+        return from_iso(value)
     return int(value) if value.isdigit() else float(value)
 
 

@@ -37,6 +37,7 @@ from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.fields.declarations import Declaration
+    from streamweave_lab.graph.operations.clocks import Clock
 
 
 _FORMATTED = re.compile(r"(?<![A-Za-z])(?:col|setting)\('[^']+'\)")
@@ -115,6 +116,20 @@ def coalesce(*values: Any) -> Expression:
     Raises: GraphError without a value.
     """
     return Expression("coalesce", *_fields_or_results(values, "sw.coalesce()"))
+
+
+def from_epoch(column: str | Expression, time_unit: Literal["s", "ms", "us", "ns", "d"] = "s") -> Expression:
+    """Return the time that a number of units since 1970 stands for: `sw.from_epoch("ts", time_unit="ms")`.
+
+    As in Polars, a text is the name of a field, the result is in UTC but has no zone, and days give dates. Add
+    `.dt.convert_time_zone(…)` for a local time. As the `time=` of a source, it needs no `zone=`. Nanoseconds are cut.
+
+    Raises: GraphError for another unit.
+    """
+    owner = "sw.from_epoch()"
+    return (col(column) if isinstance(column, str) else _as_result(column, owner))._method(
+        "from_epoch", time_unit, owner=owner
+    )
 
 
 def when(*conditions: Expression | str | bool, **equal: Any) -> When:
@@ -250,9 +265,9 @@ class Expression:
     def cast(self, to: type) -> Expression:
         """Return the value as int, float, Decimal, str, bool, date or datetime. An item that has none is refused.
 
-        As in DuckDB, `cast(int)` rounds to the nearest whole number. Dates and times are read from ISO text, and from
-        numbers such as 20240301. Blank text becomes a missing value. As a number, "$1,200.50" is 1200.5, "45%" is 45,
-        and a duration is its seconds. Raises: GraphError for another type.
+        As in DuckDB, `cast(int)` rounds to the nearest whole number. Times are read as by `.str.to_datetime()`, and
+        from numbers such as 20240301. Blank text becomes a missing value. As a number, "$1,200.50" is 1200.5, "45%" is
+        45, and a duration is its seconds. Raises: GraphError for another type.
         """
         if not any(to is each for each in TYPES):
             refuse_aggregate(self, to)
@@ -405,12 +420,12 @@ class Expression:
         """The methods of lists, as in `sw.col("page").str.split("/").list.last()`."""
         return ListMethods(self, "list")
 
-    def _method(self, name: builtins.str, *arguments: Any) -> Expression:
+    def _method(self, name: builtins.str, *arguments: Any, owner: builtins.str = "") -> Expression:
         """Return the expression for a method of the table. Raises: GraphError for an argument that cannot work."""
         wrapped = (_as_expression(each, self) for each in arguments)
         expression = Expression(name, self, *(each.operands[0] if each._is_constant else each for each in wrapped))
         if problem := argument_problem(expression):
-            raise GraphError(f"{bracketed(self)}.{name}(): {problem}")
+            raise GraphError(f"{owner or f'{bracketed(self)}.{name}()'}: {problem}")
         return expression
 
     def __array_ufunc__(self, ufunc: Any, method: builtins.str, *inputs: Any, **options: Any) -> Any:
@@ -445,7 +460,8 @@ class Expression:
         return self.function(item)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Expression, (self.symbol, *self.operands)
+        is_told = self._is_field and self._clock.zone is not None  # a Map may calculate in another process
+        return Expression, (self.symbol, *self.operands), {"_clock": self._clock} if is_told else None
 
     def __repr__(self) -> builtins.str:
         return self._operation.show(self)
@@ -460,6 +476,11 @@ class Expression:
         """The type of its values, in the words of `Operation.gives`."""
         gives = self._operation.gives
         return gives if isinstance(gives, str) else gives(self)
+
+    @cached_property
+    def _clock(self) -> Clock:
+        """What is known of its times. For a field, the engine may set this; see `operations/clocks.py`."""
+        return self._operation.clock(self)
 
     @property
     def _dotted_name(self) -> builtins.str | None:

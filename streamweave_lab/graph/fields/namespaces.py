@@ -133,9 +133,10 @@ class TextMethods(_Namespace):
     def replace(
         self, pattern: str | Expression, value: str | Expression, *, literal: bool = False, n: int = 1
     ) -> Expression:
-        """Replace the first match, or the first `n`.
+        r"""Replace the first match, or the first `n`.
 
-        In `value`, `$1` or `${name}` is a group, and `$$` a dollar sign. `literal` makes both arguments plain text.
+        In `value`, `$1` or `${name}` is a group, and `$$` a dollar sign. Python's `\1` and `\g<name>` work too.
+        `literal` makes both arguments plain text.
         """
         return self._call("replace", pattern, value, literal, n)
 
@@ -163,9 +164,10 @@ class TextMethods(_Namespace):
         strict: bool = True,
         ambiguous: Literal["raise", "earliest", "latest", "null"] = "raise",
     ) -> Expression:
-        """Read a time in a format such as "%d/%m/%Y %H:%M", or else as ISO text. Blank text is missing.
+        """Read a time in a format such as "%d/%m/%Y %H:%M", as `date_format=` does. Blank text is missing.
 
-        Other text that does not fit is refused, or missing with `strict=False`. A time with an offset is converted to
+        Without a format, the text must be ISO 8601, begin with the year, or name the month. `%Z` reads UTC and GMT.
+        Text that does not fit is refused, or missing with `strict=False`. A time with an offset is converted to
         `time_zone`, or to UTC. One without is put into `time_zone`, as by `.dt.replace_time_zone`.
         """
         return self._call("to_datetime", format, time_zone, strict, ambiguous)
@@ -194,8 +196,8 @@ class ListMethods(_Namespace):
 class TimeMethods(_Namespace):
     """The methods of `sw.col("at").dt`, for dates, datetimes and ISO text. A date counts as its midnight.
 
-    They go by the clock of the value's own zone; the `zone=` of a source plays no part. For the local hour of a time in
-    UTC, write `.dt.convert_time_zone("Europe/Berlin").dt.hour()`.
+    They go by the clock of the value's own zone. For the local hour of a time in UTC, write
+    `.dt.convert_time_zone("Europe/Berlin").dt.hour()`.
     """
 
     def year(self) -> Expression:
@@ -261,6 +263,15 @@ class TimeMethods(_Namespace):
         """
         return self._call("truncate", every)
 
+    def offset_by(self, by: str | Expression) -> Expression:
+        """Return a later time, as for "1mo", "2w" or "1d12h"; an earlier one with "-" in front. A date stays a date.
+
+        "y", "q", "mo", "w" and "d" keep the time of day in the value's zone, and a month after 31 January is the last
+        of February. "h", "m", "s", "ms", "us" and "ns" are fixed lengths. If the clocks skip or repeat the new time,
+        it is in summer time if the old one was: a day after 02:30 in winter can be 01:30, as in Polars.
+        """
+        return self._call("offset_by", by)
+
     def strftime(self, format: str | Expression) -> Expression:
         """Return the time as text, in a format of Python such as "%Y-%m".
 
@@ -269,7 +280,11 @@ class TimeMethods(_Namespace):
         return self._call("strftime", format)
 
     def convert_time_zone(self, time_zone: str | tzinfo | Expression) -> Expression:
-        """Return the same instant in another zone. A time without a zone is taken to be in UTC."""
+        """Return the same instant in another zone.
+
+        If the field of a source's `time=` has no zone, it is in that source's `zone=`. Any other time without a zone
+        is in UTC. If a source has another zone, the node then warns: in a key, behind a function, or for another field.
+        """
         return self._call("convert_time_zone", time_zone)
 
     def replace_time_zone(

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Callable
+from datetime import datetime, tzinfo
 from decimal import Decimal
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -29,6 +30,7 @@ from streamweave_lab.graph.values.comparing import (
     truth_of,
     warn_if_texts_misordered,
 )
+from streamweave_lab.graph.values.dates import on_clock_of
 from streamweave_lab.graph.values.equality import disambiguate_time, float32_of
 from streamweave_lab.graph.values.kinds import GIVE_TYPES, decimal_as_written, is_numeral, time_in
 from streamweave_lab.graph.values.node_warnings import warn_once
@@ -164,9 +166,12 @@ def of_two_values(expression: Expression) -> Operator:
     """Return the function that applies a comparison or a calculation to two values that are not missing."""
     owner = repr(expression)
     apply = _comparing(expression) if is_condition(expression) else _calculating(expression)
+    left_zone, right_zone = (each._clock.zone for each in expression._inputs)
 
     def checked(one: Any, other: Any) -> Any:
         try:
+            if left_zone or right_zone:
+                one, other = _beside(other, one, left_zone), _beside(one, other, right_zone)
             return apply(one, other)
         except TypeError as error:
             raise _type_error(owner, one, other, error) from None
@@ -175,6 +180,15 @@ def of_two_values(expression: Expression) -> Operator:
             raise
 
     return checked
+
+
+def _beside(other: Any, value: Any, zone: tzinfo | None) -> Any:
+    """Put a time into the zone of its source, if it has none and the other side has one. ISO text stays text."""
+    if zone is None or not getattr(time_in(other) or other, "tzinfo", None):
+        return value
+    if moment := time_in(value):
+        return on_clock_of(zone, moment).isoformat()
+    return on_clock_of(zone, value) if isinstance(value, datetime) else value
 
 
 def _cast(owner: str, to: str, value: Any) -> Any:

@@ -78,7 +78,7 @@ class TakesSettings:
     """A base of built-in nodes whose expressions, the `reads` of their facts, may have settings."""
 
     _with_cells: Bind | None = None
-    """The engine sets this on a running copy that reads the cells of a CSV file; see `cells.py`."""
+    """The engine sets this on a running copy that reads cells of a CSV file, or times in the zone of a source."""
 
     def _bind_expressions(self, bind: Bind) -> None:
         """Use the bound expressions from the next item on. Set new attributes: the drawn node shares the old ones."""

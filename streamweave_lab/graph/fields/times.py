@@ -25,8 +25,8 @@ from streamweave_lab.graph.checks.user_functions import function_name, kind_of
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import function_of
 from streamweave_lab.graph.fields.picking import Names, expression_of, picker
-from streamweave_lab.graph.items.event_time import from_iso, seconds_since, to_seconds
-from streamweave_lab.graph.values.time_texts import strptime
+from streamweave_lab.graph.items.event_time import seconds_since, time_of_text, to_seconds
+from streamweave_lab.graph.values.time_parser import parse_clock
 from streamweave_lab.showing import show
 
 Zone = str | tzinfo
@@ -69,6 +69,8 @@ def time_function(
     if expression is None and zone is None:
         return read
     resolved_zone = None if zone is None else _resolve_zone(owner, zone)
+    if expression is not None and expression._clock.is_from_epoch:  # like the number that it comes from
+        resolved_zone = expression._clock.zone
     # An expression normally "settles" an ambiguous time, by giving it a fixed offset, so that it can serve as a key.
     # Conversion to seconds does not need that.
     read_raw = read if expression is None else function_of(expression, settle=False)
@@ -86,7 +88,7 @@ def in_format(value: Any, date_format: str | None) -> Any:
     if date_format is None or value is None or isinstance(value, date):
         return value
     text = " ".join(map(str, value)) if isinstance(value, tuple) else str(value)
-    return strptime(text.strip(), date_format)
+    return time_of_text(text, date_format)
 
 
 def not_plain_error(owner: object, f: object) -> GraphError:
@@ -179,7 +181,7 @@ def _in_zone(read: Callable[[Any], Any], zone: tzinfo | None, *, has_parts: bool
 def _as_datetime(value: Any) -> Any:
     """Return ISO text, a date or a NumPy time as a datetime, and other values as they are. Raises: ValueError."""
     if isinstance(value, str):
-        return from_iso(value)
+        return time_of_text(value)
     if type(value).__name__ == "datetime64":
         value = value.astype("datetime64[us]").item()
     if value is None or (isinstance(value, datetime) and value != value):  # the latter is NaT of pandas
@@ -196,10 +198,17 @@ def _join_parts(parts: tuple[Any, ...]) -> Any:
         return parts[0]
     if len(parts) == 2 and isinstance(parts[0], str | date) and isinstance(parts[1], str | time):
         day, hour = _as_datetime(parts[0]), parts[1]
-        return datetime.combine(day, time.fromisoformat(hour) if isinstance(hour, str) else hour)
+        return datetime.combine(day, _time_of_day(hour) if isinstance(hour, str) else hour)
     if 3 <= len(parts) <= 6 and all(isinstance(each, int) for each in parts):
         return datetime(*parts)
     raise TypeError(
         f"the fields of time= must be a date and a time of day, or 3 to 6 whole numbers from the year on, "
         f"not {show(parts, 120)}"
     )
+
+
+def _time_of_day(text: str) -> time:
+    try:
+        return parse_clock(text.strip())
+    except ValueError as error:
+        raise ValueError(f"{show(text, 80)} in time= {error}, such as 17:05 or 5:05 PM") from None

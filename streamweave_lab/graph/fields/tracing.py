@@ -32,7 +32,7 @@ from streamweave_lab.graph.fields.cells import with_cells
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.hidden_cells import HiddenCells, uses_of_cells
 from streamweave_lab.graph.fields.picking import expression_of, names_of
-from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound, settings_of
+from streamweave_lab.graph.fields.settings import Bind, TakesSettings, Values, bound, settings_of
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.fields.uses import NO_USES, CellOrigin, FieldUses, GivesTexts, Use, View, merged
 from streamweave_lab.graph.node import Node
@@ -91,17 +91,22 @@ def _doubt_empty_texts(uses: FieldUses, other: _Trace, other_uses: FieldUses) ->
                 uses.cells[node][name] = origin._replace(changed_by=f"a merge with {other.source.name}")
 
 
-def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses]) -> None:
-    """Tell the running copies of nodes which columns to convert, and which fields of their expressions are cells."""
+def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses], clock_binders: Mapping[str, Bind]) -> None:
+    """Tell the running copies of nodes which columns to convert, which fields are cells, and which have a zone."""
     for node in nodes:
         if isinstance(node, GivesTexts):
             node._uses = uses.get(node.name, NO_USES)
         cells = grouped(cell for each in uses.values() for cell in each.cells.get(node.name, {}).items())
         origins = {name: _joint(of_sources) for name, of_sources in cells.items()}
-        if origins and isinstance(node, TakesSettings):
-            node._with_cells = partial(with_cells, origins)
+        if (origins or node.name in clock_binders) and isinstance(node, TakesSettings):
+            node._with_cells = partial(_with_origins, origins, clock_binders.get(node.name))
             if not settings_of(node):  # otherwise this happens with each configuration
                 node._bind_expressions(node._with_cells)
+
+
+def _with_origins(origins: Mapping[str, CellOrigin], with_clocks: Bind | None, expression: Expression) -> Expression:
+    expression = with_cells(origins, expression)
+    return expression if with_clocks is None else with_clocks(expression)
 
 
 def _joint(origins: Sequence[CellOrigin]) -> CellOrigin:

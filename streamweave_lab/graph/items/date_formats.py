@@ -8,13 +8,18 @@ date call `format_advice`, which finds the formats that read it.
 from __future__ import annotations
 
 import re
+import warnings
 from contextlib import suppress
-from datetime import datetime
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.items.number_dates import EXCEL
+from streamweave_lab.graph.values.time_parser import parse_time, plain_formats
 from streamweave_lab.showing import show
 
+NO_YEAR = (
+    "has no year, so all times would be in 1900; add %Y, and the year to the value, as in "
+    'time=lambda row: "2024 " + row["at"] of a SetTime. For a syslog, sw.connectors.Syslog finds the years'
+)
 _USUAL = "%Y-%m-%d %H:%M:%S"
 _PERCENT = "\0"
 """Stands for "%%" during the check, so that each other % begins a directive."""
@@ -41,6 +46,7 @@ _WORDS = (
     (r"january|february|march|april|june|july|august|september|october|november|december", "%B"),
     (r"jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec", "%b"),
     (r"[ap]m\b", "%p"),
+    (r"\b(utc|gmt)$", "%Z"),
     (r"(?<=\d)z$|\+\d\d:?\d\d\b", "%z"),
     (r"(:[\d.,]+ ?|\s)-\d\d:?\d\d\b", r"\1%z"),
 )
@@ -58,13 +64,17 @@ def check_date_format(
 ) -> None:
     """Raise GraphError, with the right format, unless `date_format` is None or strptime gets right times from it.
 
-    A format that `reads_event_time` must also have a year, and no %Z unless `zone` is the "UTC" that it stands for.
+    A format that `reads_event_time` must also have a year. One whose own letters say UTC gives a warning beside another
+    `zone`.
     """
     if date_format is None or (takes_excel and date_format == EXCEL):
         return
     if not isinstance(date_format, str) or "%" not in date_format:
         raise GraphError(f'{owner}: date_format= must be like "%d/%m/%Y %H:%M", not {show(date_format, 80)}')
-    corrected, reasons = date_format.replace("%%", _PERCENT), []
+    try:
+        corrected, reasons = plain_formats(date_format)[0].replace("%%", _PERCENT), []
+    except ValueError as error:
+        raise GraphError(f"{owner}: in date_format={date_format!r}, {error}") from None
     for pattern, correction, reason in _SLIPS:
         corrected, count = re.subn(pattern, correction, corrected)
         reasons += [reason] * bool(count)
@@ -76,13 +86,22 @@ def check_date_format(
             f"{owner}: date_format={date_format!r} would give wrong times: {'; '.join(reasons)}; "
             f"write {corrected.replace(_PERCENT, '%%')!r}"
         )
-    if reads_event_time and set("YyGcxDF").isdisjoint(directives):
-        raise GraphError(
-            f"{owner}: date_format= has no year, so all times would be in 1900; add %Y, and the year to the value, as "
-            'in time=lambda row: "2024 " + row["at"] of a SetTime. For a syslog, sw.connectors.Syslog finds the years'
-        )
-    if reads_event_time and "Z" in directives and "z" not in directives and str(zone) != "UTC":
-        raise GraphError(f"{owner}: strptime ignores %Z; write the zone's letters in date_format=, and give zone=")
+    if reads_event_time and not has_year(date_format):
+        raise GraphError(f"{owner}: date_format= {NO_YEAR}")
+    says_utc = re.search(r"(?<![%A-Za-z])(UTC|GMT)\b|(?<=%[MSf])Z", corrected) and "z" not in directives
+    if says_utc and zone is not None and not is_utc(zone):
+        message = f"the format {date_format!r} skips letters that mean UTC, and the zone is {zone}; write %Z for them"
+        warnings.warn_explicit(message, RuntimeWarning, "streamweave_lab", 0)
+
+
+def is_utc(zone: object) -> bool:
+    """Return whether a zone, or its name, is a way to say UTC."""
+    return re.fullmatch(r"(?i)(etc/)?(utc|gmt|z)|\+00:?(00)?", str(zone)) is not None
+
+
+def has_year(date_format: str) -> bool:
+    """Return whether a valid format reads a year."""
+    return not set("YyGcx").isdisjoint(re.findall("%(.)", plain_formats(date_format)[0]))
 
 
 def format_advice(text: str) -> str:
@@ -113,7 +132,7 @@ def _formats_of(text: str) -> list[str]:
             found = first + "".join(map("%{}{}".format, letters, separators))
             found = found.replace("%H", "%I") if "%p" in found else found
             with suppress(ValueError, GraphError):
-                datetime.strptime(text, found)
+                parse_time(text, found)
                 check_date_format(None, found, reads_event_time=True, zone=None)
                 formats.append(found)
     return [each for each in dict.fromkeys(formats) if not _DOUBTFUL.search(each)]

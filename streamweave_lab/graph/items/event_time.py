@@ -7,7 +7,6 @@ tries all items at once; if anything is wrong, it goes item by item, to find out
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from datetime import date, datetime, timedelta
 from itertools import repeat
 from math import isfinite
@@ -19,6 +18,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK, UTC_EPOCH
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.date_formats import format_advice
 from streamweave_lab.graph.items.number_dates import digits_format
+from streamweave_lab.graph.values.time_parser import ZoneNameError, parse_time
 from streamweave_lab.showing import show
 
 UNITS = {"milliseconds": 1_000, "microseconds": 1_000_000, "nanoseconds": 1_000_000_000}
@@ -38,7 +38,7 @@ def to_seconds(time: Any) -> float:
     Raises: TypeError or ValueError, with the remedy, for anything else.
     """
     if isinstance(time, str):
-        time = from_iso(time)
+        time = time_of_text(time)
     if isinstance(time, datetime):
         if time.tzinfo is not None:
             return time.timestamp()
@@ -54,15 +54,20 @@ def to_seconds(time: Any) -> float:
     return seconds
 
 
-def from_iso(text: str) -> datetime:
-    """Return the time that ISO 8601 text stands for. Raises: ValueError, with the remedy."""
-    # Eight digits are an ISO date.
-    is_number = len(text) != len("YYYYMMDD") and text.replace(".", "", 1).isdigit()
-    if not is_number:  # Python would take some numbers for a date and an hour
-        with suppress(ValueError):
-            return datetime.fromisoformat(text.strip())
-    remedy = _CAST if is_number else f"give {format_advice(text)} {_WHERE_FORMAT}"
-    raise ValueError(f"the event time {show(text, 80)} is not ISO text; {remedy}")
+def time_of_text(text: str, date_format: str | None = None) -> datetime:
+    """Return the event time that a text shows. Raises: ValueError, with the remedy."""
+    try:
+        return parse_time(text, date_format)
+    except ZoneNameError as error:
+        problem = str(error)
+    except ValueError:
+        if date_format is not None:
+            problem = f"does not fit date_format={date_format!r}; it needs {format_advice(text)}"
+        elif text.replace(".", "", 1).isdigit():
+            problem = f"is not ISO text; {_CAST}"
+        else:
+            problem = f"is not ISO text; give {format_advice(text)} {_WHERE_FORMAT}"
+    raise ValueError(f"the event time {show(text, 80)} {problem}")
 
 
 def event_times(
@@ -137,7 +142,7 @@ def too_far_ahead(time: float, now: float, ahead: float) -> ValueError:
             remedy = f"it looks like {unit}, so divide it by {per_second:,} in time="
             break
     if date_format := digits_format(time):
-        remedy = f'it looks like a date in the format "{date_format}", so parse it in time=, as with datetime.strptime'
+        remedy = f'it looks like a date in the format "{date_format}", so parse it in time=, as with .str.to_datetime'
     return ValueError(
         f"the event time {float(time):.15g} is {float(time) - now:,.1f} s in the future, "
         f"and ahead= allows {float(ahead):g} s; {remedy}"

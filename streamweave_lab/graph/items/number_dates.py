@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from datetime import datetime
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.graph.values.node_warnings import quoted
+from streamweave_lab.graph.values.time_parser import parse_time
 
 EXCEL = "excel"
 """The `date_format` of Excel's serial dates, which count days since 1899-12-30."""
@@ -41,7 +41,7 @@ def digits_format(number: float) -> str | None:
     if date_format == "%Y%m%d%H" and number < SYSTEM_CLOCK.wall() + _SECONDS_PER_DAY:
         return None  # from 2030 on, real seconds since 1970 have such digits
     try:
-        is_date = datetime.strptime(digits, date_format).strftime(date_format) == digits
+        is_date = parse_time(digits, date_format).strftime(date_format) == digits
     except ValueError:
         return None
     return date_format if is_date else None

@@ -8,14 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import time, timedelta, timezone
+from datetime import time, timedelta, timezone, tzinfo
+from functools import partial
 from types import FunctionType, NoneType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.graph.fields.on_rows import Function, function_of
 from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.values.dates import on_clock_of
 from streamweave_lab.graph.values.equality import disambiguate_time
-from streamweave_lab.graph.values.node_warnings import warn_once
+from streamweave_lab.graph.values.node_warnings import current_node_warnings, warn_once
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
@@ -35,7 +37,7 @@ class Subject(NamedTuple):
 TYPES_BY_PARAMETER: dict[str, tuple[tuple[type, ...], str]] = {
     name: (types, words)
     for names, types, words in (
-        ("prefix suffix pattern value by ambiguous non_existent", (str,), "text"),
+        ("prefix suffix pattern value by ambiguous non_existent time_unit", (str,), "text"),
         ("characters format time_zone", (str, NoneType), "text"),
         ("offset index group_index n", (int,), "a whole number"),
         ("length", (int, NoneType), "a whole number"),
@@ -87,6 +89,9 @@ def of_values(expression: Expression) -> Callable[..., Any]:
     operation: Any = expression._operation
     python, checked = operation.python, operation.subject.checked
 
+    if operation.reads_zone:
+        checked = partial(_with_zone, expression, checked)
+
     def apply(value: Any, *arguments: Any) -> Any:
         try:
             return python(checked(value), *arguments)
@@ -96,6 +101,20 @@ def of_values(expression: Expression) -> Callable[..., Any]:
             raise ValueError(f"{expression}: {error}; or connect the port error") from None
 
     return apply
+
+
+def _with_zone(expression: Expression, checked: Function, value: Any) -> Any:
+    moment = checked(value)
+    zone = None if getattr(moment, "tzinfo", None) else zone_of_local_times(expression)
+    return moment if zone is None else on_clock_of(zone, moment)
+
+
+def zone_of_local_times(expression: Expression) -> tzinfo | None:
+    """Return the zone of the times without one that a method has met. If it would take them for UTC, it may warn."""
+    zone = expression._inputs[0]._clock.zone
+    if zone is None and expression._gives == "datetime" and (warnings := current_node_warnings()) is not None:
+        warnings.warn_of_zone(expression)
+    return zone
 
 
 def on_rows(expression: Expression, settle: bool) -> Function:

@@ -12,9 +12,9 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.graph.fields.uses import Use
-from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.operations.choices import branches_of, results_of
 from streamweave_lab.graph.operations.methods import TYPES_BY_PARAMETER, parameters_of
+from streamweave_lab.graph.values.time_parser import from_iso
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.fields.expressions import Expression
@@ -142,5 +142,5 @@ def _use_beside(constants: Iterable[object]) -> Use:
 def _is_iso_time(text: str) -> bool:
     """Return whether a text can be compared both with texts and with times."""
     with suppress(ValueError):
-        return "-" in text and isinstance(from_iso(text), date)
+        return "-" in text and isinstance(from_iso(text.strip()), date)
     return False

@@ -77,12 +77,21 @@ def membership(expression: Expression) -> str:
 
 def method(expression: Expression) -> str:
     """Write `a.str.contains('x', literal=True)`, without the arguments that have their defaults."""
+    return call(expression, _arguments(expression))
+
+
+def of_library(expression: Expression) -> str:
+    """Write `from_epoch(a, time_unit='ms')`."""
+    return f"{expression.symbol}({', '.join([repr(expression.operands[0]), *_arguments(expression)])})"
+
+
+def _arguments(expression: Expression) -> list[str]:
     arguments = []
     for (name, default), value in zip(parameters_of(expression).items(), expression.operands[1:], strict=True):
         text = repr(value) if isinstance(value, type(expression)) else show(value)
         if text != repr(default):
             arguments.append(text if default is ... else f"{name}={text}")
-    return call(expression, arguments)
+    return arguments
 
 
 def branches(expression: Expression) -> str:

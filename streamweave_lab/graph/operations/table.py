@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.graph.fields import on_rows as rows
 from streamweave_lab.graph.fields.uses import Use
-from streamweave_lab.graph.operations import choices, methods, shown
+from streamweave_lab.graph.operations import choices, clocks, methods, shown
 from streamweave_lab.graph.operations import operand_uses as uses
 from streamweave_lab.graph.operations.methods import Subject
-from streamweave_lab.graph.values import calculating, dates, texts, time_texts
+from streamweave_lab.graph.values import calculating, dates, offsets, texts, time_texts
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.fields.expressions import Expression
@@ -63,6 +63,10 @@ class Operation(NamedTuple):
     traits: Trait = Trait.NONE
     subject: Subject | None = None
     """For a method, the values that have it."""
+    clock: Callable[[Expression], clocks.Clock] = clocks.unknown
+    """Returns what is known of its result, if that is a time."""
+    reads_zone: bool = False
+    """Whether its result depends on the zone in which a time without one is."""
 
     @property
     def says_its_type(self) -> bool:
@@ -178,10 +182,25 @@ _ROWS = (
     *(_method(f"dt.{name}", _TIME, "int", part, f"dates.{name}") for name, part in dates.PARTS.items()),
     _method("dt.date", _TIME, "date", dates.day_of, "dates.day_of"),
     _method("dt.truncate", _TIME, "datetime", dates.truncate, "dates.truncate")._replace(on_rows=methods.periods),
-    _method("dt.strftime", _TIME, "str", time_texts.strftime, "dates.strftime"),
-    _method("dt.convert_time_zone", _TIME, "datetime", dates.convert_time_zone, "dates.convert_time_zone"),
+    _method("dt.offset_by", _TIME, "datetime", offsets.offset_by, "dates.offset_by"),
+    _method("dt.strftime", _TIME, "str", time_texts.strftime, "dates.strftime")._replace(reads_zone=True),
+    _method("dt.convert_time_zone", _TIME, "datetime", dates.convert_time_zone, "dates.convert_time_zone")
+    ._replace(reads_zone=True),
     _method("dt.replace_time_zone", _TIME, "datetime", dates.replace_time_zone, "dates.replace_time_zone"),
     _method("dt.total_seconds", _DURATION, "int", dates.total_seconds),
+    _method("from_epoch", _NUMBER, "datetime", dates.from_epoch, "dates.from_epoch")._replace(show=shown.of_library),
 )  # fmt: skip
 
-OPERATIONS = {row.name: row for row in _ROWS}
+_CLOCKS = {
+    name: clock
+    for names, clock in (
+        ("tuple coalesce fill_null clip cast str.strip_chars str.slice dt.date dt.truncate", clocks.kept),
+        ("+ - dt.offset_by", clocks.moved),
+        ("str.to_date str.to_datetime", clocks.parsed),
+        ("dt.convert_time_zone dt.replace_time_zone", clocks.rezoned),
+        ("from_epoch", clocks.from_epoch),
+    )
+    for name in names.split()
+}
+
+OPERATIONS = {row.name: row._replace(clock=_CLOCKS.get(row.name, row.clock)) for row in _ROWS}

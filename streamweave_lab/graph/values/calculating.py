@@ -13,34 +13,48 @@ from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal
 from numbers import Integral
 from typing import Any
 
+from streamweave_lab.graph.values.dates import as_time
 from streamweave_lab.graph.values.equality import disambiguate_time
 from streamweave_lab.graph.values.kinds import GIVE_TYPES, INSTANT, NUMBER, alike, kind_of_value
 from streamweave_lab.graph.values.missing import is_missing
 
 _DAY = timedelta(days=1)
+_PROBES = datetime(2001, 1, 1), datetime(2004, 2, 18, 13, 7, 9)
 _HALF_UP = Context(MAX_PREC, ROUND_HALF_UP)
 
 
 def calculated(apply: Callable[[Any, Any], Any], one: Any, other: Any) -> Any:
     """Return `apply(one, other)` for two values that are not missing; None if it has no value, as the root of -1.
 
-    Times with a zone are instants: an hour later is 3,600 seconds later, also across a clock change.
+    Times with a zone are instants: an hour later is 3,600 seconds later, also across a clock change. A step of the
+    calendar, such as pandas' `DateOffset(months=1)`, is made on the clock of their zone.
     """
     one, other = alike(one, other)  # a Decimal beside a float becomes a float, and a date beside a time a time
     if apply is operator.pow and (isinstance(one, Decimal) or isinstance(other, Decimal)) and other % 1:
         one, other = float(one), float(other)  # a fractional power of a Decimal is calculated in floats
-    if isinstance(one, timedelta) and isinstance(other, date) and apply is operator.add:
+    if isinstance(other, date) and not isinstance(one, date) and apply is operator.add:
         one, other = other, one  # the cases below expect the time on the left
     if type(one) is date and isinstance(other, timedelta) and other % _DAY:  # Python would leave out the hours
         one = datetime.combine(one, time())
     if kind_of_value(one) == INSTANT:  # a time with a zone
-        result = apply(one.astimezone(UTC), other)
+        one = as_time(one)
+        result = apply(one.astimezone(UTC) if _has_fixed_length(other) else one, other)
         # `disambiguate_time` gives a time a fixed offset if it lies in the hour that the clocks repeat.
-        return disambiguate_time(result.astimezone(one.tzinfo)) if isinstance(result, datetime) else result
+        return (
+            disambiguate_time(result.astimezone(UTC).astimezone(one.tzinfo)) if isinstance(result, datetime) else result
+        )
     result = apply(one, other)
     if isinstance(result, complex) and not isinstance(one, complex) and not isinstance(other, complex):
         return None
     return None if is_missing(result) else result
+
+
+def _has_fixed_length(step: Any) -> bool:
+    """Return whether a step is no step of the calendar. That of a library shows it by what it does to two times."""
+    if isinstance(step, timedelta | date) or type(step).__module__ == "numpy":
+        return True
+    one, other = ((each + step) - each for each in _PROBES)
+    return bool(one == other and abs(one) < _DAY)
 
 
 def bits_of(value: Any) -> int | None:

@@ -13,6 +13,7 @@ from streamweave_lab.graph.values.calculating import rounded
 from streamweave_lab.graph.values.equality import disambiguate_time
 from streamweave_lab.graph.values.kinds import NUMBER, TRUTH, decimal_as_written, kind_of_value, number_in
 from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.graph.values.time_parser import parse_time
 
 TRUTH_WORDS = dict.fromkeys(("true", "t", "yes", "y", "1"), True) | dict.fromkeys(("false", "f", "no", "n", "0"), False)
 """The words for true and false, in lower case. Cells of files are read by the same words."""
@@ -82,17 +83,15 @@ def _to_datetime(value: Any) -> Any:
 
 
 def _parse_datetime(value: Any) -> datetime:
-    """Return the time of a date, of ISO text, or of digits such as 20240301, as text or as a number."""
+    """Return the time of a date, of text with one meaning, or of digits such as 20240301, as text or as a number."""
     if isinstance(value, date):
         return value if isinstance(value, datetime) else datetime.combine(value, time())
     if not isinstance(value, str) and _require_number(value) % 1:
         raise ValueError("it is a fraction")
     text = value if isinstance(value, str) else str(int(value))
-    if not text.isdigit():
-        return datetime.fromisoformat(text)
-    if len(text) not in _COMPACT_TIMES:
+    if text.isdigit() and len(text) not in _COMPACT_TIMES:
         raise ValueError("it is not a number such as 20240301 or 202403011200")
-    return datetime.strptime(text, _COMPACT_TIMES[len(text)])
+    return parse_time(text, _COMPACT_TIMES[len(text)] if text.isdigit() else None)
 
 
 def _require_number(value: Any) -> Any:

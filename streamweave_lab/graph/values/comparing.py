@@ -20,7 +20,6 @@ from datetime import date, datetime, time
 from decimal import Decimal
 from typing import Any
 
-from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.values.equality import disambiguate_time, float32_of
 from streamweave_lab.graph.values.kinds import (
     GIVE_TYPES,
@@ -36,6 +35,7 @@ from streamweave_lab.graph.values.kinds import (
     time_in,
 )
 from streamweave_lab.graph.values.node_warnings import warn_once
+from streamweave_lab.graph.values.time_parser import parse_clock, parse_time
 
 Compare = Callable[[Any, Any], Any]
 
@@ -256,9 +256,9 @@ def _text_stand_in(text: str) -> Callable[[Any], Any]:
     """Return `_stand_in` for a constant text, which may mean a bool, a time, a UUID or a number."""
     moment = time_of_day = None  # each stays None unless the text can be read in that way
     with suppress(ValueError):
-        moment = from_iso(text)
+        moment = parse_time(text)
     with suppress(ValueError):
-        time_of_day = time.fromisoformat(text)
+        time_of_day = parse_clock(text)
     number = Decimal(text) if is_numeral(text) else text
 
     def for_value(value: Any) -> Any:

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from functools import lru_cache
+from numbers import Integral
 from typing import Any, NamedTuple
 
 from streamweave_lab.clock import NAIVE_EPOCH
 from streamweave_lab.durations import parse_duration
 from streamweave_lab.graph.values.equality import IN_ZONE
-from streamweave_lab.graph.values.kinds import time_in
+from streamweave_lab.graph.values.time_parser import parse_time
 
 PARTS: dict[str, Callable[[date], int]] = {
     "year": lambda value: value.year,
@@ -30,6 +32,8 @@ PARTS: dict[str, Callable[[date], int]] = {
 _MONTHS_IN = {"mo": 1, "month": 1, "q": 3, "quarter": 3, "y": 12, "year": 12}
 _FIRST_MONDAY = datetime(1970, 1, 5)
 _SECOND = timedelta(seconds=1)
+MICROSECONDS_IN = {"s": 1_000_000, "ms": 1_000, "us": 1, "ns": 1, "d": 1}
+"""The factor for each unit of `from_epoch`. Nanoseconds are divided afterwards, and days are counted as they are."""
 
 
 class Period(NamedTuple):
@@ -60,10 +64,15 @@ def as_time(value: Any) -> date:
         return value
     if type(value).__name__ == "datetime64":
         return as_time(value.astype("datetime64[us]").item())
-    if (moment := time_in(value)) is None:
-        remedy = 'read other text with .str.to_datetime("%d/%m/%Y %H:%M"), and 20240301 with .cast(date)'
-        raise TypeError(f".dt needs a date, a datetime or ISO text, not this {type(value).__name__}; {remedy}")
-    return moment.date() if len(value) == len("YYYY-MM-DD") else moment
+    if isinstance(value, str) and not value.isdigit():
+        with suppress(ValueError):
+            moment = parse_time(value)
+            return moment if ":" in value or re.search(r"\d\d[-\d]\d\d[T ]\d", value) else moment.date()
+    remedy = (
+        'read other text with .str.to_datetime("%d/%m/%Y %H:%M"), 20240301 with .cast(date), '
+        "and seconds since 1970 with sw.from_epoch(…)"
+    )
+    raise TypeError(f".dt needs a date, a datetime or ISO text, not this {type(value).__name__}; {remedy}")
 
 
 def as_duration(value: Any) -> timedelta:
@@ -129,7 +138,27 @@ def truncate(value: date, every: str | timedelta) -> date:
 def convert_time_zone(value: date, time_zone: str) -> datetime:
     """Return the same instant in another zone. A time without a zone is in UTC."""
     moment = as_datetime(value)
-    return (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).astimezone(zone_named(time_zone))
+    # By way of UTC, or a reading that the clocks skip would stay as it is.
+    return (moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)).astimezone(zone_named(time_zone))
+
+
+def on_clock_of(zone: tzinfo, value: date) -> datetime:
+    """Return a time without a zone as the instant that a source with this `zone=` takes it for."""
+    moment = as_datetime(value)
+    return moment if moment.tzinfo else datetime.combine(moment, moment.time(), zone)
+
+
+def from_epoch(number: Any, time_unit: str = "s") -> date:
+    """Return the time in UTC, without a zone, so many units after 1970 began; for days, a date. Raises: ValueError."""
+    if time_unit not in MICROSECONDS_IN:
+        raise ValueError('time_unit must be "s", "ms", "us", "ns" or "d"')
+    try:
+        count = int((int(number) if isinstance(number, Integral) else number) * MICROSECONDS_IN[time_unit])
+        if time_unit == "d":
+            return NAIVE_EPOCH.date() + timedelta(count)
+        return NAIVE_EPOCH + timedelta(microseconds=count // 1000 if time_unit == "ns" else count)
+    except OverflowError:
+        raise ValueError('the time is outside the years 1 to 9999; give a finer time_unit, such as "ms"') from None
 
 
 def replace_time_zone(

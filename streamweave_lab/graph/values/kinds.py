@@ -13,6 +13,8 @@ from functools import lru_cache
 from numbers import Number
 from typing import Any
 
+from streamweave_lab.graph.values.time_parser import from_iso
+
 NUMBER = "number"
 TEXT = "text"
 TRUTH = "truth value"
@@ -94,7 +96,7 @@ def time_in(text: object) -> datetime | None:
     if not isinstance(text, str) or not _ISO_DATE.match(text):
         return None
     try:
-        return datetime.fromisoformat(text)
+        return from_iso(text)
     except ValueError:
         return None
 

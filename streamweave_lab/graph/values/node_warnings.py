@@ -24,6 +24,9 @@ class NodeWarnings(Protocol):
     def warn_of_tie(self) -> None:
         """Report the node's warning in `Graph._tie_warnings`, if it has one."""
 
+    def warn_of_zone(self, expression: object) -> None:
+        """Report that an expression takes times for UTC, if a source before the node was given another zone."""
+
     def excuses(self, name: str, row: Any, was_found: Callable[[], bool], *, is_nested: bool) -> bool:
         """Return whether the field `name`, which `row` lacks, counts as a missing value instead of an error.
 

@@ -8,10 +8,13 @@ from functools import lru_cache
 from typing import Any
 
 from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.graph.values.word_marks import with_marks_as_letters
 
 SPACES = "\t\n\v\f\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
 """Unicode's white space. Python's `strip` would also take four control characters."""
 _GROUP = re.compile(r"\$(?:\$|\{(\w+)\}|(\w+))", re.ASCII)
+_WHOLE_MATCH = re.compile(r"(?<!\\)((?:\\\\)*)\\0(?!\d)")
+"""SQL's way to name the whole match. Python would write a null character."""
 
 
 def as_text(value: Any) -> str:
@@ -59,7 +62,7 @@ def ends_with(text: str, suffix: str) -> bool:
 
 def contains(text: str, pattern: str, literal: bool = False) -> bool:
     """Return whether a pattern matches anywhere."""
-    return pattern in text if literal else _compiled(pattern).search(text) is not None
+    return pattern in text if literal else _compiled_for(text, pattern).search(text) is not None
 
 
 def sliced(text: str, offset: int, length: int | None = None) -> str:
@@ -75,7 +78,7 @@ def replace(text: str, pattern: str, value: str, literal: bool = False, n: int =
     """Replace the first `n` matches; all if `n` is negative."""
     if literal or not n:
         return text.replace(pattern, value, n)
-    return _compiled(pattern).sub(_template(pattern, value), text, max(n, 0))
+    return _compiled_for(text, pattern).sub(_template(pattern, value), text, max(n, 0))
 
 
 def replace_all(text: str, pattern: str, value: str, literal: bool = False) -> str:
@@ -85,7 +88,7 @@ def replace_all(text: str, pattern: str, value: str, literal: bool = False) -> s
 
 def extract(text: str, pattern: str, group_index: int = 1) -> str | None:
     """Return a group of the first match; None if there is none."""
-    compiled = _compiled(pattern)
+    compiled = _compiled_for(text, pattern)
     if not 0 <= group_index <= compiled.groups:
         raise ValueError(f"the pattern has no group {group_index}; put the wanted part in (…), or give group_index=0")
     return None if (match := compiled.search(text)) is None else match[group_index]
@@ -105,6 +108,11 @@ def element(values: Sequence[Any], index: int, null_on_oob: bool = False) -> Any
     return None
 
 
+def _compiled_for(text: str, pattern: str) -> re.Pattern[str]:
+    compiled = _compiled(pattern)
+    return compiled if text.isascii() or compiled.flags & re.ASCII else _compiled(with_marks_as_letters(pattern))
+
+
 @lru_cache(maxsize=1024)
 def _compiled(pattern: str) -> re.Pattern[str]:
     if re.search(r"\[:[a-z]+:\].*\]", pattern):  # Python would take it for a set of those letters
@@ -118,7 +126,10 @@ def _compiled(pattern: str) -> re.Pattern[str]:
 
 @lru_cache(maxsize=1024)
 def _template(pattern: str, value: str) -> str:
-    """Translate a replacement with groups such as $1 or ${name} for Python's `re`."""
+    """Translate a replacement with groups such as $1 or ${name} for Python's `re`. Raises: ValueError.
+
+    A backslash is plain text, as in Polars, unless the replacement names a group in Python's way.
+    """
     compiled = _compiled(pattern)
 
     def translated(match: re.Match[str]) -> str:
@@ -128,4 +139,10 @@ def _template(pattern: str, value: str) -> str:
             raise ValueError(f"the pattern has no group {group}; write ${{1}} for a group, and $$ for a dollar sign")
         return rf"\g<{group}>"
 
-    return _GROUP.sub(translated, str.replace(value, "\\", "\\\\"))
+    is_pythons = re.search(r"\\(g<\w+>|\d)" if compiled.groups else r"\\(g<0>|0(?!\d))", value)
+    escaped = _WHOLE_MATCH.sub(r"\1\\g<0>", value) if is_pythons else value.replace("\\", "\\\\")
+    try:
+        compiled.sub(template := _GROUP.sub(translated, escaped), "")
+    except (re.error, IndexError) as error:
+        raise ValueError(f"the value is no replacement of Python ({error}); write \\\\ for a backslash") from None
+    return template

@@ -1,11 +1,10 @@
 """Read and write times as text. A format is one of Python's, with the usual directives that Polars has besides."""
 
-# ruff: noqa: A001, A002 - Polars calls the parameter `format`
+# ruff: noqa: A002 - Polars calls the parameter `format`
 
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from datetime import date, datetime
 from functools import lru_cache, partial
 from typing import Any
@@ -13,17 +12,10 @@ from typing import Any
 from streamweave_lab.clock import NAIVE_EPOCH
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.items.date_formats import check_date_format
-from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.values.dates import as_datetime, convert_time_zone, day_of, replace_time_zone
 from streamweave_lab.graph.values.texts import as_text
+from streamweave_lab.graph.values.time_parser import DIRECTIVE, ZoneNameError, parse_time, spelt_out
 from streamweave_lab.showing import show
-
-DIRECTIVE = re.compile(r"%(\.?[369]?f|:z|-[dmHIMSj]|.?)", re.DOTALL)
-_PORTABLE = frozenset("aAbBcdfGHIjmMpSuUVwWxXyYzZ%")
-"""The last letters of the directives that Python has on every system."""
-_SHORT_FORMS = {"F": "%Y-%m-%d", "T": "%H:%M:%S", "R": "%H:%M", "D": "%m/%d/%y", "+": "%Y-%m-%dT%H:%M:%S%.f%:z"}
-
-strptime = lru_cache(maxsize=1024)(datetime.strptime)  # it is slow, and the lines of a log repeat their times
 
 
 def as_text_or_time(value: Any) -> str | date:
@@ -31,17 +23,6 @@ def as_text_or_time(value: Any) -> str | date:
     if type(value) is int:  # a source that guesses types reads 20240301 as a number
         return str(value)
     return value if isinstance(value, date) else as_text(value)
-
-
-@lru_cache(maxsize=256)
-def spelt_out(format: str) -> str:
-    """Return a format without short forms such as %F. Raises: ValueError for an unknown directive."""
-    if not isinstance(format, str) or "%" not in format:
-        raise ValueError('format must be like "%d/%m/%Y %H:%M"')
-    format = DIRECTIVE.sub(lambda match: _SHORT_FORMS.get(match[1], match[0]), format)
-    if unknown := [each for each in DIRECTIVE.findall(format) if each[-1:] not in _PORTABLE]:
-        raise ValueError(f"the directive %{unknown[0]} is unknown; use those of Python's strftime, and %% for a %")
-    return format
 
 
 def strftime(value: date, format: str) -> str:
@@ -66,39 +47,32 @@ def _filled_in(moment: datetime, match: re.Match[str]) -> str:
 
 
 @lru_cache(maxsize=256)
-def formats_for_strptime(format: str) -> tuple[str, ...]:
-    """Return the formats to try: two if the fraction is optional. Raises: ValueError if times would be wrong."""
-
-    def plain(match: re.Match[str], fraction: str) -> str:
-        return fraction if match[1].startswith(".") else f"%{match[1][-1]}"
-
-    formats = [DIRECTIVE.sub(partial(plain, fraction=each), spelt_out(format)) for each in (".%f", "")]
+def _check(format: str | None, zone: str | None) -> None:
+    """Raise ValueError for a format that a source would refuse too."""
     try:
-        check_date_format("", formats[0], reads_event_time=False, zone=None)
+        check_date_format("", format, reads_event_time=False, zone=zone, takes_excel=False)
     except GraphError as error:
-        raise ValueError(str(error).removeprefix(": date_")) from None
-    return tuple(dict.fromkeys(formats))
+        raise ValueError(str(error).removeprefix(": ").replace("date_format=", "format=")) from None
 
 
-def _parsed(value: str | date, format: str | None, *, strict: bool) -> date | None:
-    formats = (None,) if format is None else formats_for_strptime(format)
+def _parsed(value: str | date, format: str | None, zone: str | None, *, strict: bool) -> date | None:
+    _check(format, zone)
     if isinstance(value, date):
         return value
-    text = value.strip()
-    for each in formats:
-        with suppress(ValueError):
-            return from_iso(text) if each is None else strptime(text, each)
-    if text and strict:
-        problem = (
-            'is not ISO text; give a format such as "%d/%m/%Y"' if format is None else "does not fit; change format"
-        )
-        raise ValueError(f"{show(value, 80)} {problem}, or give strict=False for a missing value")
-    return None
+    try:
+        return parse_time(value, format)
+    except ZoneNameError as error:  # all texts of that zone would go missing
+        raise ValueError(f"{show(value, 80)} {error}") from None
+    except ValueError:
+        if not (strict and value.strip()):
+            return None
+    problem = 'is not ISO text; give a format such as "%d/%m/%Y"' if format is None else "does not fit; change format"
+    raise ValueError(f"{show(value, 80)} {problem}, or give strict=False for a missing value")
 
 
 def to_date(value: str | date, format: str | None = None, strict: bool = True) -> date | None:
     """Return the date that a text shows; None if it is blank. Raises: ValueError."""
-    return (moment := _parsed(value, format, strict=strict)) and day_of(moment)
+    return (moment := _parsed(value, format, None, strict=strict)) and day_of(moment)
 
 
 def to_datetime(
@@ -109,7 +83,7 @@ def to_datetime(
     ambiguous: str = "raise",
 ) -> datetime | None:
     """Return the time that a text shows; None if it is blank. Raises: ValueError."""
-    if (moment := _parsed(value, format, strict=strict)) is None:
+    if (moment := _parsed(value, format, time_zone, strict=strict)) is None:
         replace_time_zone(NAIVE_EPOCH, time_zone, ambiguous, "null")  # wrong arguments are refused for a blank text too
         return None
     if as_datetime(moment).tzinfo is None:

@@ -57,6 +57,7 @@ class Assign(RowStep, TakesSettings):
             reads=tuple(map(Read, readers)),
             sends="rows",
             adds=self._columns.keys(),
+            formulas=self._expressions,
             multiplies=False,
             depends_on_order=False,
             lineage="item",

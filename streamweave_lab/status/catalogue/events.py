@@ -134,6 +134,7 @@ _ROWS = (
     Code("data.time_field", "warning", "A field of some rows differs from their event time.", *_DOUBT),
     Code("data.mixed_offsets", "warning", "A day has two starts, because times have different offsets and no zone.",
          *_DOUBT),
+    Code("data.unknown_zone", "warning", "An expression takes times for UTC, but a source has another zone.", *_DOUBT),
     Code("data.window_zone", "warning", "Windows go by another time zone than the data.", *_DOUBT),
     Code("data.week_start", "warning", "Windows of whole weeks begin on a Thursday.", *_DOUBT),
     Code("data.on_edge", "warning", "Rows lie exactly on the edge of a Rolling's range.", *_DOUBT),

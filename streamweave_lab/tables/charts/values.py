@@ -16,6 +16,7 @@ from streamweave_lab.clock import NAIVE_EPOCH, UTC_EPOCH
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.graph.items.event_time import seconds_since
 from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.graph.values.time_parser import from_iso
 from streamweave_lab.showing import DATES_BEGIN, DATES_END
 from streamweave_lab.tables.cells import EventTime, amount, order_of
 
@@ -46,7 +47,7 @@ def time_of(value: Any) -> datetime | None:
         return datetime.combine(value, datetime.min.time())
     if isinstance(value, str) and value[4:5] == "-":  # ISO also allows 20240101, which may well be an id
         with suppress(ValueError):
-            return datetime.fromisoformat(value)
+            return from_iso(value)
     if (seconds := number_of(value)) is not None and DATES_BEGIN < seconds < DATES_END:
         return UTC_EPOCH + timedelta(seconds=seconds)
     return None
@@ -99,7 +100,7 @@ def milliseconds(column: list[Any], offset: timedelta) -> Floats:
             return _to_milliseconds(seconds, shift)
     if kinds == {str}:
         with suppress(ValueError):
-            column, kinds = list(map(datetime.fromisoformat, column)), {datetime}
+            column, kinds = list(map(from_iso, column)), {datetime}
     if all(issubclass(kind, datetime) and kind.__name__ != "NaTType" for kind in kinds):
         for epoch, added_seconds in ((UTC_EPOCH, shift), (NAIVE_EPOCH, 0.0)):
             with suppress(TypeError):  # these have a zone and the epoch has none, or the other way round

@@ -71,12 +71,9 @@ def test_an_unusual_format_that_gives_right_times_is_taken(right):
         make(date_format=right)
 
 
-def test_only_event_times_need_a_year_and_a_zone_that_is_read():
+def test_only_event_times_need_a_year():
     for make in TAKERS:
         with pytest.raises(GraphError, match="has no year"):
             make(date_format="%d/%m %H:%M")
-        with pytest.raises(GraphError, match="ignores %Z"):
-            make(date_format="%Y-%m-%d %H:%M %Z", zone="Europe/Berlin")
-        make(date_format="%Y-%m-%d %H:%M %Z", zone="UTC")
     for make in SOURCES:
         make(date_format="%d/%m %H:%M %Z")

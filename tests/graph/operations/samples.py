@@ -69,6 +69,7 @@ _OF_NUMBERS = (
 _OF_TIMES = (
     *(f"{name}()" for name in PARTS),
     *(f"truncate({every!r})" for every in ("15m", "1h", "2h", "1d", "3d", "1w", "2w", "1mo", "1q", "1y")),
+    *(f"offset_by({by!r})" for by in ("1d", "-1d", "1mo", "-1y2mo", "1w90m", "-1500ns", "0d")),
     "date()", "strftime('%Y-%m')", "strftime('%a %-d %b, %H%%')", "strftime('%F %T%.f')", "strftime('%R:%S%.3f')",
     "convert_time_zone('Asia/Tokyo')", "convert_time_zone('Europe/London').dt.truncate('1d')",
     "replace_time_zone(None)", "replace_time_zone('Asia/Tokyo')",
@@ -78,6 +79,9 @@ AS_IN_POLARS = {
     **{each: [f"{name}.{each}" for name in ("n", "x")] for each in _OF_NUMBERS},
     **{f"dt.{each}": [f"{name}.dt.{each}" for name in ("local", *CHANGES)] for each in _OF_TIMES},
     "dates": ["day.dt.week()", "day.dt.truncate('1mo')", "day.dt.strftime('%d.%m.')", "local.cast(date)"],
+    "epochs": [f"from_epoch({name} * 1001, {unit!r})" for name in "nx" for unit in ("d", "s", "ms", "us", "ns")],
+    "days": ["day.dt.offset_by('1y')", "day.dt.offset_by('-1h')", "day.dt.offset_by(n.cast(str) + 'mo')"],
+    "words": [f"script.str.{each}" for each in (r"extract(r'(\w+)')", r"replace_all(r'\W', '')", r"contains(r'e\b')")],
     "offsets": ["berlin.dt.strftime('%H %:z %Z')"],
     "operators": ["-n + 1 - x * 2 / 4", "n // 2 % 3", "n.is_in([1]) | (n == 2) | (n != 9)", "n.round(1).fill_null(3)"],
     "texts": ["plain + '-' + script", "plain.str.to_titlecase()"],
@@ -104,7 +108,8 @@ AS_IN_POLARS = {
 def written_with(library: Any, text: str) -> Any:
     """Return an expression of ours or of Polars, in whose text the columns stand by their bare names."""
     names = {name: library.col(name) for name in TABLE.column_names}
-    return eval(text, names | {"when": library.when, "lit": library.lit, "coalesce": library.coalesce, "date": date})
+    functions = {name: getattr(library, name) for name in ("when", "lit", "coalesce", "from_epoch")}
+    return eval(text, names | functions | {"date": date})
 
 
 def exactly(values: list[Any]) -> list[str]:

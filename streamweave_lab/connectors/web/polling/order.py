@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC
 from decimal import Decimal
 from functools import lru_cache
 from typing import Any
+
+from streamweave_lab.graph.values.time_parser import from_iso
 
 _NUMBER = re.compile(r"-?[0-9]+(\.[0-9]+)?")
 _DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
@@ -44,6 +46,6 @@ def _parse(cursor: Any) -> Any:
         return Decimal(cursor)
     if _DATE.match(cursor):
         with suppress(ValueError):
-            moment = datetime.fromisoformat(cursor)
+            moment = from_iso(cursor)
             return moment.replace(tzinfo=moment.tzinfo or UTC)
     return cursor

@@ -17,11 +17,11 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.fields.times import changing_zone_of, named_time_of
-from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import TimeOrigin
+from streamweave_lab.graph.values.time_parser import parse_time
 from streamweave_lab.graph.walks import edges_with_times_of
 from streamweave_lab.operators.values.exact_time import DAY
 from streamweave_lab.operators.windows.calendar import WEEK, Calendar
@@ -149,7 +149,7 @@ def _zone_in(item: Any, time: float) -> tzinfo | None:
         values = [item]
     for value in values:
         with suppress(ValueError, OverflowError):
-            moment = from_iso(value) if isinstance(value, str) else value
+            moment = parse_time(value) if isinstance(value, str) else value
             if isinstance(moment, datetime) and moment.tzinfo and abs(moment.timestamp() - time) < 1:
                 return moment.tzinfo
     return None
