@@ -5,8 +5,8 @@ The last is None for a deletion.
 
 The user's table gets no extra column. A separate *times table* has the event time of each key, also of a deleted
 one, and changes in the same transactions. It has the same types of keys, so the database decides which keys are equal.
-Its column `seen` has the text of the row's own time columns. If that is missing or differs, another program has written
-the row, and its time is read from those columns.
+Its column `seen` has the text of the row's own time columns, in a form that no session's settings change. If that is
+missing or differs, another program has written the row, and its time is read from those columns.
 
 Before that text, a run with a store puts a *stamp*; see `horizons.py`. When it goes back to a checkpoint, the times
 with later stamps become minus infinity, so that the items that come again count, whatever their times are now.
@@ -18,7 +18,7 @@ In statements, `t` is the user's table, `times` the times table, and `given` som
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
@@ -175,7 +175,8 @@ class Changes(ABC, Generic[D]):
         """Return the time of the row or the mark of each key; None if it has neither."""
         names = self._time_columns()
         has_row = f"t.{quote(self._key[0])} IS NOT NULL" if self._columns else "FALSE"
-        has_seen = f"{_seen(names)} IN (times.seen, substr(times.seen, {STAMP_LENGTH + 1}))"
+        seen = f"substr(times.seen, CASE substr(times.seen, 1, 1) WHEN '@' THEN {STAMP_LENGTH + 1} ELSE 1 END)"
+        has_seen = self._is_unchanged(names, seen)
         columns = [self._after_key(1, "BIGINT"), "times.time, times.deleted", has_row, has_seen]
         select = f"SELECT {', '.join([*columns, *(f't.{quote(name)}' for name in names)])} FROM"
         joins = f"LEFT JOIN {self._times} AS times ON {self._match('times', self._numbered)} {self._join_table()}"
@@ -202,7 +203,7 @@ class Changes(ABC, Generic[D]):
         """Store rows of a key, its time, and whether it is deleted."""
         keys = ", ".join(f"given.{name}" for name in self._numbered)
         values = f"{self._after_key(1, 'DOUBLE PRECISION')}, {self._after_key(2, 'INTEGER')}"
-        seen = _seen(self._time_columns())
+        seen = self._seen(self._time_columns())
         if self.stamp:
             seen = f"'{self.stamp}' || coalesce({seen}, '')"
         insert = f"INSERT INTO {self._times} SELECT {keys}, {values}, {seen} FROM"
@@ -233,6 +234,9 @@ class Changes(ABC, Generic[D]):
         field = self._field
         return field.names if field and self._columns.keys() >= set(field.names) else ()
 
+    def _seen(self, names: Sequence[str]) -> str:
+        return joined_texts(map(self._text_of, names))
+
     def _after_key(self, place: int, sql_type: str) -> str:
         return f"CAST(given.column{len(self._key) + place} AS {sql_type})"
 
@@ -252,6 +256,14 @@ class Changes(ABC, Generic[D]):
         """Return the SQL name of a table in the sink's schema."""
         return quote(table)
 
+    def _text_of(self, name: str) -> str:
+        """Return SQL for the text of a column of `t`, which is the same in all sessions."""
+        return plain_text(name)
+
+    def _is_unchanged(self, names: Sequence[str], seen: str) -> str:
+        """Return SQL for: these columns of `t` have the values whose text is `seen`."""
+        return f"{self._seen(names)} = {seen}"
+
     @abstractmethod
     def _columns_of(self, db: D, table: str) -> dict[str, str]:
         """Return the SQL type of each column of such a table; nothing if it does not exist."""
@@ -269,6 +281,12 @@ class Changes(ABC, Generic[D]):
         """Return the result of a statement that has the table `given` between two texts."""
 
 
-def _seen(names: Sequence[str]) -> str:
-    texts = " || ' ' || ".join(f"CAST(t.{quote(name)} AS TEXT)" for name in names)
-    return f"({texts or 'CAST(NULL AS TEXT)'})"
+def plain_text(name: str) -> str:
+    """Return SQL for the text of a column of `t`, as the session writes it."""
+    return f"CAST(t.{quote(name)} AS TEXT)"
+
+
+def joined_texts(texts: Iterable[str]) -> str:
+    """Return SQL for these texts with spaces between them, or for NULL if there are none."""
+    joined = " || ' ' || ".join(texts)
+    return f"({joined or 'CAST(NULL AS TEXT)'})"

@@ -3,9 +3,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.connectors.sql.changes import Changes
+from streamweave_lab.connectors.sql.changes import Changes, joined_texts, plain_text
 from streamweave_lab.connectors.sql.destination import Row
 from streamweave_lab.connectors.sql.postgres import cells
 from streamweave_lab.connectors.sql.postgres.fitting import fitted
@@ -17,12 +18,16 @@ if TYPE_CHECKING:
 
 _COLUMNS = """SELECT attname::text, format_type(atttypid, atttypmod) FROM pg_attribute
     WHERE attrelid = ?::bigint::oid AND attnum > 0 AND NOT attisdropped"""
+_ZONED_TEXT = r"^[0-9]{4}-[0-9-]{5} [0-9:.]+[-+][0-9:]+$"
+"""A timestamptz as PostgreSQL writes it by default, in any zone."""
 
 
 class PostgresChanges(Changes[Statements]):
     """If deletions come before the table can be created, their keys are TEXT until it exists."""
 
     _destination: PostgresDestination
+    _base_types: dict[str, str]
+    """The type of each time column, also if that is a domain."""
 
     def _lock(self, db: Statements) -> None:
         db.execute("SELECT pg_advisory_xact_lock(hashtext(?))", (f"streamweave_lab {self._times}",))
@@ -30,11 +35,27 @@ class PostgresChanges(Changes[Statements]):
     def _sql_name(self, table: str) -> str:
         return self._destination.target.beside(table)
 
+    def _text_of(self, name: str) -> str:
+        """Return the text that a session with the zone UTC and the DateStyle ISO has. JSON ignores the DateStyle."""
+        if (base_type := self._base_types[name]) not in ("timestamptz", "timestamp", "date"):
+            return plain_text(name)
+        in_utc, offset = (" AT TIME ZONE 'UTC'", "+00") if base_type == "timestamptz" else ("", "")
+        return f"(replace(to_json(t.{quote(name)}{in_utc}) #>> '{{}}', 'T', ' ') || '{offset}')"
+
+    def _is_unchanged(self, names: Sequence[str], seen: str) -> str:
+        """Also accept the texts of earlier releases, which have the zone and the DateStyle of their session."""
+        tests = [super()._is_unchanged(names, seen), f"{joined_texts(map(plain_text, names))} = {seen}"]
+        if [self._base_types[name] for name in names] == ["timestamptz"]:
+            tests.append(f"CASE WHEN {seen} ~ '{_ZONED_TEXT}' THEN {seen}::timestamptz = t.{quote(names[0])} END")
+        return f"({' OR '.join(tests)})"
+
     def _columns_of(self, db: Statements, table: str) -> dict[str, str]:
         return dict(db.execute(_COLUMNS, (self._destination.target.oid_beside(db, table),)).fetchall())
 
     def _prepare_times(self, db: Statements) -> None:
         target = self._destination.target
+        names = self._time_columns()
+        self._base_types = dict(zip(names, target.types(db, names), strict=True))
         wanted = [self._columns.get(name, "text") for name in self._key]
         if target.create(db, self.times_name, self._times_columns(wanted)):
             db.execute(f"CREATE INDEX ON {self._times} (time) WHERE deleted = 1")
