@@ -49,5 +49,7 @@ def wrong_format(name: object, head: bytes, wanted: str, own_source: str) -> Exc
     if not head:
         return CutOffError(f"{name} is empty, so it is not {wanted}")
     hint = reader_hint(head.decode("utf-8", "replace"), own_source)
-    problem = binary_format(head) or f"is not {wanted}{hint}"
+    problem = (
+        binary_format(head) or f"is not {wanted}{hint or '; check how it begins, or save it again in that format'}"
+    )
     return ValueError(f"{name} {problem}")

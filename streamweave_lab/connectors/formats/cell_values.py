@@ -68,6 +68,8 @@ _DATE = re.compile(r"(\d{4}|\d\d?)([-./])(\d\d?)\2(\d{4}|\d\d?)(?:,?[ T](\d\d?:\
 """31.12.2026 or 2026/12/31 17:00. The groups are: first number, separator, second and third number, time of day."""
 TRUTH = TRUTH_WORDS
 _SERIAL_DATE = re.compile(r"\d{1,7}(?:[.,](\d+))?", re.ASCII)
+_LIKELY_SERIALS = range(29_221, 54_789)
+"""Excel's serial dates from 1980 to 2049. Other ways to count days give numbers below or above these."""
 _ISO_MOMENT = re.compile(rf"{ISO_DAY}(?:(?:T|[t_ ](?!{SPAN})){ISO_CLOCK})?", re.ASCII)
 """The ISO texts that can only be times, unlike the week 2024-W01, or a day with the span 10:00-11:00."""
 _PLAIN_MOMENTS = re.compile(r"(?:\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:[0-5]\d)?;)+", re.ASCII)
@@ -132,6 +134,11 @@ def without_unit(text: str) -> str:
     return _UNIT.sub(r"\1", text, count=1)
 
 
+def is_amount(text: str) -> bool:
+    """Return whether the text is a number with the sign of a currency or of percent."""
+    return not (text[:1].isdigit() and text[-1].isdigit()) and (bare := without_unit(text)) != text and is_number(bare)
+
+
 def number_shapes(texts: Iterable[str]) -> set[str]:
     """Return the texts with 1 for each digit but 0: "23.5" and "47.9" both give "11.1". That leaves few to check."""
     return set("\0".join(texts).translate(_TO_ONES).split("\0"))
@@ -186,6 +193,11 @@ def fit_format(texts: Collection[str], date_format: str, *, is_time: bool) -> bo
     return is_time or any(not text.isdecimal() or text == each.strftime(date_format) for text, each in moments.items())
 
 
+def is_likely_serial(text: str) -> bool:
+    """Return whether a number can only be one of Excel's serial dates, given that it is a date."""
+    return bool(_SERIAL_DATE.fullmatch(text)) and int(float(text.replace(",", "."))) in _LIKELY_SERIALS
+
+
 def _from_serial(text: str) -> datetime:
     """Read a serial date of Excel: as a whole second if one fits its digits, and else to the millisecond."""
     match = _SERIAL_DATE.fullmatch(text)
@@ -227,6 +239,12 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
 
     `day_first` is None if the order of day and month is not known.
     """
+    if not date_format and _SERIAL_DATE.fullmatch(text):
+        if is_likely_serial(text):
+            return _from_serial(text)
+        raise DateFormatError(
+            f"is a number; give date_format={EXCEL!r} if it is a serial date, or {format_advice(text)}"
+        )
     if date_format:
         try:
             return _from_serial(text) if date_format == EXCEL else parse_time(text, date_format)

@@ -4,7 +4,9 @@
 and whether its dates begin with the day. From that it makes one `Column` for each field, which reads the cells. Then
 `convert` reads one row, and `convert_columns` many. `snapshot` saves the decisions, so that a resumed run keeps them.
 
-A guessed kind is "int", "float", "bool", "date", "datetime" or "str"; or BY_CELL if the first rows had no value, so
+A column that begins empty is decided by later rows, if the source can `look_ahead` before it sends the first.
+
+A guessed kind is "int", "float", "bool", "date", "datetime" or "str"; or BY_CELL if no row has shown a value, so
 that each cell is guessed alone; or UNREAD if the column was not examined.
 
 The *graph* is the pipeline that gets the items. It "needs values" in a column if texts would not do, as in a sum.
@@ -13,10 +15,11 @@ The *graph* is the pipeline that gets the items. It "needs values" in a column i
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from datetime import date, datetime
-from functools import cache
+from functools import cache, partial
+from itertools import zip_longest
 from typing import Any
 
 from streamweave_lab.connectors.formats import cell_values
@@ -30,7 +33,7 @@ from streamweave_lab.connectors.formats.columns import (
     Spelling,
     bare,
 )
-from streamweave_lab.connectors.formats.findings import Findings
+from streamweave_lab.connectors.formats.findings import NAME_THE_TYPES, Findings
 from streamweave_lab.connectors.formats.guessing import (
     BY_CELL,
     GIVEN_KINDS,
@@ -55,7 +58,8 @@ __all__ = ["RowTypes", "Spelling"]
 _ANNOTATION_BY_KIND = {name: kind | None for name, kind in KINDS.items() if kind is not str}
 """The annotation of a guessed column. Any of its cells may be missing."""
 _NAMES_SHOWN = 50
-_NAME_THE_TYPES = "give the source types= to decide it, such as types={{{name!r}: float}} or types={{{name!r}: str}}"
+_LATER_ROWS = 1000
+"""From how many values a column that begins empty gets its kind."""
 _AS_NUMBERS = NEEDS_VALUES | Use.JOINED
 _CONFLICTING_MARKS = ""
 """Stands for the decimal mark where some values prove the one and some the other."""
@@ -102,7 +106,7 @@ class RowTypes:
         self._guesses_by_use = types is None
         self._text_only = self._text_only_under(uses)
         """The columns that stay text because the graph needs no values in them."""
-        self.watch = TypeWatch(uses, self._other_files.findings, spelling.absent, _NAME_THE_TYPES)
+        self.watch = TypeWatch(uses, self._other_files.findings, spelling.absent, NAME_THE_TYPES)
         self._index_by_name = {name: index for index, name in enumerate(names)}
         if self._guesses_by_use:
             self._types = None if self._text_only.issuperset(self._names) else "guess"
@@ -121,6 +125,11 @@ class RowTypes:
         """Whether each cell is sent as it is. Then a very wide table needs no Column for each."""
         self._assumes_point = False
         """Whether 1.250 will be read with an unproven decimal point, and the other files have yet to learn that."""
+        self.lacking: dict[int, int] = {}
+        """By the index of a guessed column that begins empty: how many more of its values `look_ahead` wants."""
+        self._sample: list[Sequence[str]] = []
+        """The first rows, as long as they may be needed for `learn_ahead`."""
+        self._later_cells: dict[int, list[str]] = {}
 
     @property
     def has_values(self) -> bool:
@@ -194,12 +203,41 @@ class RowTypes:
             kinds = [getattr(each, "__name__", "") for each in field_types]
         else:
             kinds = self._guessed_kinds(cells)
+            self._note_empty_columns(rows, cells)
             field_types = [BY_CELL if kind == BY_CELL else GIVEN_KINDS.get(kind, str) for kind in kinds]
         pairs = list(zip(field_types, distinct_texts, strict=True))
         marks = self._decimal_marks([texts if each in (*NUMBERS, BY_CELL) else None for each, texts in pairs])
         orders = self._date_orders([texts if each in (date, datetime, BY_CELL) else None for each, texts in pairs])
         learned = zip(self._fields, kinds, marks, orders, strict=True)
         self.restore({index: [kind, mark, day_first] for (index, _), kind, mark, day_first in learned}, rows)
+
+    def _note_empty_columns(self, rows: Sequence[Sequence[str]], cells: list[list[str]]) -> None:
+        """Find the guessed columns that have no value in these rows, and whose type the graph could notice."""
+        self.lacking = {
+            index: _LATER_ROWS
+            for name, index in self._index_by_name.items()
+            if name not in self._text_only and name not in self._given_types
+            if self._uses.of(name) or self._uses.shows_all
+            if self._spelling.absent.issuperset(map(str.strip, cells[index]))
+        }
+        self._sample = list(rows) if self.lacking else []
+
+    def look_ahead(self, columns: Sequence[Sequence[str]]) -> None:
+        """Collect the values that later rows, given as columns, have for the columns that are `lacking`."""
+        absent = self._spelling.absent
+        for index, count in list(self.lacking.items()):
+            values = [cell for cell in filter(None, columns[index]) if cell.strip() not in absent][:count]
+            self._later_cells.setdefault(index, []).extend(values)
+            self.lacking[index] -= len(values)
+            if not self.lacking[index]:
+                del self.lacking[index]
+
+    def learn_ahead(self) -> None:
+        """Learn again, from the first rows and the values that `look_ahead` has found."""
+        if any(self._later_cells.values()):
+            later = zip_longest(*(self._later_cells.get(index, ()) for index in range(self._width)), fillvalue="")
+            self.learn([*self._sample, *later])
+        self._sample, self._later_cells = [], {}
 
     def _guessed_kinds(self, columns: list[list[str]]) -> list[str]:
         """Return the kind of each column, given the cells of each."""
@@ -360,7 +398,7 @@ class RowTypes:
     def _new_column(self, index: int, field: Field, guessed: str, spelling: Spelling) -> Column:
         """Return the reader of one field. Its type is given by the user, or text, or the `guessed` kind."""
         types = self._types  # becomes None for a column that is not guessed although others are
-        column_class = Column
+        column_class: Callable[..., Column] = Column
         use = self._uses.of(field.name)
         if (kind := self._given_types.get(field.name)) is not None:
             types = None
@@ -371,7 +409,7 @@ class RowTypes:
         elif types == "guess":
             field = field._replace(kind=_ANNOTATION_BY_KIND.get(guessed) or self._kind_of_text(field.name))
             # A column was UNREAD if a run has resumed with a graph that uses it in a new way.
-            column_class = UndecidedColumn if guessed in (BY_CELL, UNREAD) else Column
+            column_class = partial(UndecidedColumn, watch=self.watch) if guessed in (BY_CELL, UNREAD) else Column
         if index < self._width:
             return column_class(index, field, spelling, types, self._note_comma, use)
         value = self._added[self._names[index]]

@@ -56,6 +56,8 @@ class Spelling(NamedTuple):
     """Whether 1.234 has a decimal point if nothing proves it."""
     day_first: bool | None = None
     """Whether 01/02/2024 is in February."""
+    has_zone: bool = False
+    """Whether `time=` is one column and has a `zone=`, so that it has dates rather than seconds."""
 
     @property
     def absent(self) -> frozenset[str]:
@@ -262,6 +264,9 @@ class Column:
             raise ValueError("would lose characters as a number")
         if not self.is_guessed:  # only the user can say that the unit does not matter
             text = cell_values.without_unit(text)
+        elif cell_values.is_amount(text):
+            remedy = f"give types={{{self.field.name!r}: float}} to read the numbers without their units"
+            raise cell_values.OptionError(f"has a unit, which may differ between rows; {remedy}")
         plain = cell_values.plain_number(text, decimal, prefer_point=self.spelling.prefer_point)  # as Python writes it
         if decimal is None and "," in text and "," in cell_values.decimal_marks([text]):
             self._on_comma()

@@ -12,7 +12,15 @@ from typing import Any
 
 from streamweave_lab.showing import some_of
 
+NAME_THE_TYPES = "give the source types= to decide it, such as types={{{name!r}: float}} or types={{{name!r}: str}}"
+"""The end of a warning, with the place `{name}` for a column."""
 _NAMES_SHOWN = 5
+_WORD_BY_KIND = dict.fromkeys(("int", "float"), "numbers") | {
+    "str": "texts",
+    "bool": "truth values",
+    "date": "dates",
+    "datetime": "times",
+}
 
 
 class Findings:
@@ -42,6 +50,16 @@ class Findings:
         """Yield the events and messages that have not been reported."""
         while self._pending_warnings:
             yield self._pending_warnings.popleft()
+
+    def note_cell(self, name: str, kind: str, remedy: str) -> None:
+        """Note the kind of a cell, such as "int", in a column without one type. Warn if the column has had another."""
+        word = _WORD_BY_KIND[kind]
+        if name not in (firsts := self.known.get("first cells", {})):
+            guessed = self.known.get("kinds", {}).get(name)  # from the first rows of another file
+            self.known["first cells"] = firsts = firsts | {name: _WORD_BY_KIND[guessed or kind]}
+        if firsts[name] != word:
+            text = f"the column {name!r} has both {firsts[name]} and {word}, which never equal each other; {remedy}"
+            self.warn("data.types_mixed", text, about=name)
 
     def follows_uses(self) -> bool:
         """Return whether a column's type may depend on how the graph uses it, as when it calculates with the column.

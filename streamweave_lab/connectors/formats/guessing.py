@@ -3,8 +3,8 @@
 A "kind" is the name of a type: "int", "float", "bool", "date", "datetime" or "str". `guess_kind` wants all cells to
 agree. `guess_among_strays` tolerates a few "strays", such as "#DIV/0!" among numbers. Both take a `Use`, the flags for
 what the graph does with the column: the postal code 01067 stays text, unless the graph calculates with it.
-`Spelling` has the user's options for dates and missing values. Where no first cells decide, `UndecidedColumn` guesses
-each cell alone.
+`Spelling` has the user's options for dates and missing values. Where no cells decide in advance, `UndecidedColumn`
+guesses each cell alone, and warns if that gives two types.
 """
 
 from __future__ import annotations
@@ -12,10 +12,11 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from datetime import date, datetime
 from decimal import Decimal
 from functools import cache, partial
-from itertools import product
+from itertools import product, repeat
 from typing import Any
 
 from streamweave_lab.connectors.formats import cell_values
@@ -53,10 +54,15 @@ def guess_kind(texts: set[str], spelling: Spelling, use: Use = Use.NONE) -> str:
     if (date_format := spelling.date_format) and cell_values.fit_format(texts, date_format, is_time=Use.TIME in use):
         has_clock = date_format == EXCEL or any(f"%{code}" in plain_formats(date_format)[0] for code in "HIXc")
         return "datetime" if has_clock else "date"
+    if spelling.has_zone and Use.TIME in use and all(map(cell_values.is_likely_serial, texts)):
+        return "datetime"
     shapes = cell_values.number_shapes(texts)  # "23.5" and "47.9" both become "11.1", which leaves few to check
     # A "code" is a number such as 01067 that would lose characters if it were converted.
     if all(map(cell_values.is_number, shapes)) and (Use.CALCULATED in use or not any(map(cell_values.is_code, shapes))):
         return "int" if all(text.strip("+-−()").isdecimal() for text in shapes) else "float"
+    # As texts, "$9" would be more than "$10". A guessed column of numbers refuses them, and says how to read them.
+    if use & (Use.CALCULATED | Use.ORDERED) and all(map(cell_values.is_amount, shapes)):
+        return "float"
     if all(map(cell_values.is_date, texts)):
         return "datetime" if any(":" in text for text in texts) else "date"
     if date_format and Use.TIME in use:  # ISO 8601 is read beside any format
@@ -136,13 +142,22 @@ class UndecidedColumn(Column):
     """Reads a column of unknown kind, by guessing each cell alone and handing it to a `Column` of that kind.
 
     So a value does not depend on the rows before it, and is the same after a restart. The inherited `read` calls
-    `_read` through a cache.
+    `_read` through a cache. `watch` warns if the kinds differ.
     """
 
     def __init__(
-        self, index: int, field: Field, spelling: Spelling, types: Any, on_comma: Callable[[], Any], use: Use = Use.NONE
+        self,
+        index: int,
+        field: Field,
+        spelling: Spelling,
+        types: Any,
+        on_comma: Callable[[], Any],
+        use: Use = Use.NONE,
+        *,
+        watch: TypeWatch | None = None,
     ) -> None:
         super().__init__(index, field._replace(kind=Any), spelling, types, on_comma, use)
+        self._watch = watch
         self._new_reader = partial(Column, index, spelling=spelling, types=types, on_comma=on_comma, use=use)
         self._reader_by_kind: dict[str, Column] = {}
         self._missing_texts = spelling.absent
@@ -153,6 +168,11 @@ class UndecidedColumn(Column):
         return list(map(self.read, cells))
 
     def _read(self, cell: str) -> Any:
+        if (value := self._value_of(cell)) is not None and self._watch:
+            self._watch.note_cell(self.field.name, type(value).__name__)
+        return value
+
+    def _value_of(self, cell: str) -> Any:
         if (text := cell.strip()) in self._missing_texts:
             return None
         if (kind := guess_kind({text}, self.spelling, self._use)) == "str":
@@ -169,8 +189,8 @@ class UndecidedColumn(Column):
             return str(cell)
 
 
-def _lone_column(spelling: Spelling, use: Use) -> UndecidedColumn:
-    return UndecidedColumn(0, Field("", "", Any), spelling, "guess", on_comma=lambda: None, use=use)
+def _lone_column(spelling: Spelling, use: Use, name: str = "", watch: TypeWatch | None = None) -> UndecidedColumn:
+    return UndecidedColumn(0, Field(name, name, Any), spelling, "guess", lambda: None, use, watch=watch)
 
 
 _unproven_column = cache(partial(_lone_column, Spelling(prefer_point=False)))
@@ -193,23 +213,38 @@ class UsedTexts:
     """Converts those texts in dicts that the graph needs as values, for input without columns, such as logs.
 
     `findings` gets the warning if a node gets a value that only another one needs, and `remedy` ends that warning.
+    With `spellings`, only the fields that it names are converted, and only to numbers or None.
     """
 
-    def __init__(self, uses: FieldUses, findings: Findings, remedy: str) -> None:
-        needed = filter(uses.needs_values, uses.by_name)
-        self._columns = {name: _lone_column(Spelling(), uses.of(name)) for name in needed}
+    def __init__(
+        self, uses: FieldUses, findings: Findings, remedy: str, spellings: Mapping[str, Spelling] | None = None
+    ) -> None:
+        self._only_numbers = spellings is not None
+        if spellings is None:
+            spellings = dict.fromkeys(filter(uses.needs_values, uses.by_name), Spelling())
         self._watch = TypeWatch(uses, findings, cell_values.MISSING, remedy)
+        self._columns = {name: _lone_column(each, uses.of(name), name, self._watch) for name, each in spellings.items()}
         for name, view in product(self._columns, uses.views):
             if name not in view.uses.by_name or not view.uses.needs_values(name):
                 self._watch.expect_other_kind(name, view)
         for name in self._columns:
             self._watch.expect_compared_texts(name, is_value)
 
+    def convert_all(self, items: list[Any]) -> list[Any]:
+        """Do what `convert` does for each item, but faster if none has a text in these fields."""
+        with suppress(TypeError):  # some item is no dict
+            if not any(str in set(map(type, map(dict.get, items, repeat(name)))) for name in self._columns):
+                return items
+        return list(map(self.convert, items))
+
+    def _may_convert(self, text: str, column: Column) -> bool:
+        return not self._only_numbers or cell_values.is_number(text) or text in column.spelling.absent
+
     def convert(self, item: dict[str, Any]) -> dict[str, Any]:
         """Change a dict in place, and return it. Raises: ValueError, which names the field and the text."""
         if type(item) is dict:
             for name, column in self._columns.items():
-                if type(text := item.get(name)) is str:
+                if type(text := item.get(name)) is str and self._may_convert(text.strip(), column):
                     try:
                         item[name] = column.read(text)
                     except ValueError as error:

@@ -18,6 +18,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from streamweave_lab.connectors.formats.cell_values import MISSING, is_date, is_number
+from streamweave_lab.grouping import grouped
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
@@ -122,6 +123,17 @@ def trimmed(names: list[str], named: Collection[str], *, always: bool) -> list[s
     if not always and not any(name in named for name in stripped.values()):
         return names
     return unique_names([stripped.get(name) or name for name in names])
+
+
+def as_named(names: list[str], named: Collection[str], texts: Collection[str]) -> list[str]:
+    """Return the names of a header in the case in which the graph asks for them: "at" for "AT", if it has no "at".
+
+    A name stays if the graph knows it as it is, by name or among the `texts` of its functions, or if two would fit.
+    """
+    lacking = grouped((name.casefold(), name) for name in set(named).difference(names))
+    present = Counter(name.strip().casefold() for name in names)
+    spelled = {key: each[0] for key, each in lacking.items() if len(each) == present[key] == 1}
+    return [name if name in named or name in texts else spelled.get(name.strip().casefold(), name) for name in names]
 
 
 def find_header(

@@ -16,26 +16,19 @@ from streamweave_lab.connectors.formats.adapters import members_of
 from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.record_types import fields_of
 from streamweave_lab.connectors.formats.table_findings import TableFindings
-from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.fields.uses import NO_USES, Use
 from streamweave_lab.graph.values.time_parser import parse_clock
 
 _MIN_ISO_OBJECTS = 20
 """`learn` stops after this many objects if none has a date in another form."""
-_KINDS = (datetime, date, time)
+DATE_KINDS = (datetime, date, time)
 
 
-def split_types(source: object, types: Any) -> tuple[Any, dict[str, type]]:
-    """Return the `types=` of a JSON source as the class of its items, and the types by field. Raises: GraphError."""
-    if not isinstance(types, Mapping):
-        return types, {}
-    for name, kind in types.items():
-        if not isinstance(name, str) or kind not in _KINDS:
-            raise GraphError(
-                f"{source!r}: types= has {kind!r} for {name!r}; for JSON it maps names only to datetime, date or time, "
-                f"so give a class as types=, or convert the field with sw.col(…).cast(…)"
-            )
-    return None, dict(types)
+def expects_dates(time_function: object) -> bool:
+    """Return whether a source's `time=` names one field and has a `zone=`, which means nothing for seconds."""
+    named = named_time_of(time_function)
+    return named is not None and named.zone is not None and named.expression._is_field
 
 
 class JSONDates:
@@ -64,13 +57,18 @@ class JSONDates:
         if self._is_typed:
             for field in fields_of(types):
                 members = members_of(field.kind)  # the types that the annotation allows
-                if str not in members and (kinds := [kind for kind in _KINDS if kind in members]):
+                if str not in members and (kinds := [kind for kind in DATE_KINDS if kind in members]):
                     self._declared[field.column] = kinds[0]
         else:
             # `time=` may name two fields; the second has the time of day.
             self._kind_by_field = dict.fromkeys(time_fields[:1], datetime)
         self._kind_by_field |= {name: kind for name, kind in self._declared.items() if kind is not time}
         self._date_format = date_format
+        self._serial_fields = self._kind_by_field.keys() & {
+            *self._declared,
+            *(time_fields if expects_dates(time_function) else ()),
+        }
+        """The fields in which a number such as 45352 is one of Excel's serial dates."""
         self.day_first: bool | None = None
         """Whether 01/02/2026 begins with the day; None if nothing proves either order."""
         self.is_needed = bool(given or (date_format and self._kind_by_field))
@@ -96,6 +94,9 @@ class JSONDates:
                 break
         if not self._is_typed:  # a class may have a validator that wants the text as it is
             self.is_needed |= any(map(cell_values.is_date, texts))
+        for name in self._serial_fields:
+            if cells := [str(each[name]) for each in sample if each.get(name) is not None]:
+                self.is_needed |= all(map(cell_values.is_likely_serial, cells))
         # This file's own dates decide the order of day and month. If they prove none, the source's other files do,
         # and at last the other fields.
         other_files = TableFindings(findings, path)
@@ -109,7 +110,7 @@ class JSONDates:
         """Change the dates of an object in place, and return it. Raises: ValueError, which names the field."""
         if type(value) is dict:
             for name, kind in self._kind_by_field.items():
-                if (text := self._text_of(value.get(name))) is not None:
+                if (text := self._text_of(value.get(name), name)) is not None:
                     try:
                         moment = cell_values.read_moment(text, self._date_format, self.day_first)
                     except ValueError as error:
@@ -144,11 +145,13 @@ class JSONDates:
             found = found.date()
         return found.isoformat() if self._is_typed else found
 
-    def _text_of(self, cell: object) -> str | None:
+    def _text_of(self, cell: object, name: str) -> str | None:
         """Return the text of a value that should be read as a date; None for one that stays as it is."""
         if self._date_format and type(cell) in (str, int, float):
             text = str(cell).strip()
             return None if text in cell_values.MISSING else text
+        if name in self._serial_fields and cell_values.is_likely_serial(str(cell)):
+            return str(cell)
         if type(cell) is not str or not cell_values.is_date(text := cell.strip()):
             return None
         return text if self._is_typed or not cell_values.is_iso(text) else None

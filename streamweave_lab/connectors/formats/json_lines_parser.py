@@ -11,10 +11,12 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import cached_property
 from io import BytesIO
+from json import JSONDecodeError
 from typing import Any
 
 from streamweave_lab.connectors.formats.json_dates import JSONDates
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
+from streamweave_lab.connectors.formats.json_texts import JSONTexts
 from streamweave_lab.connectors.formats.text_parser import TextParser
 from streamweave_lab.errors import GraphError
 
@@ -22,23 +24,25 @@ from streamweave_lab.errors import GraphError
 class JSONLinesParser(TextParser[Any]):
     """Parses one file. `types` is the class of the items, if any. `guess` says that the user gave no encoding.
 
-    `dates` rewrites dates in other formats as ISO 8601, for the fields of `types` that need a date.
+    `dates` rewrites dates in other formats as ISO 8601, for the fields of `types` that need a date. `texts`
+    reads numbers in quotes.
     """
 
     sample_size = 64 * 1024
 
-    def __init__(self, types: Any, dates: JSONDates, *, guess: bool) -> None:
+    def __init__(self, types: Any, dates: JSONDates, texts: JSONTexts, *, guess: bool) -> None:
         self._guesses_encoding = guess
         self._types = types
         self._dates = dates
+        self._texts = texts
 
     @cached_property
     def _rows(self) -> JSONRows:
         """The converter from JSON to items. It is made late, because the source sets `added` after `__init__`."""
-        return JSONRows(self._types, self.added, self._dates)
+        return JSONRows(self._types, self.added, self._dates, self._texts)
 
     def begin(self, sample: str, *, complete: bool) -> None:
-        """Learn from the sample how the file writes its dates. Raises: GraphError if it is one JSON array."""
+        """Learn from the sample how the file writes its values. Raises: GraphError if it is one JSON array."""
         if self._guesses_encoding:
             self.encoding = "utf-8"  # JSON is always Unicode, so other bytes are damage
         first_line, _, rest = sample.strip().partition("\n")
@@ -55,16 +59,17 @@ class JSONLinesParser(TextParser[Any]):
         if is_only_line:
             self.detected_format = {"first line": "an array, read as one item (JSONArray reads its elements)"}
         self._rows.inspect(sample, self.findings, self.path)  # warns of repeated and renamed keys
-        self._rows.learn_dates(sample.split("\n"), self.findings, self.path)
+        self._rows.learn(sample.split("\n"), self.findings, self.path)
 
     def snapshot(self) -> dict[str, Any]:
-        """Return what the sample has shown: whether dates must be rewritten, and whether they begin with the day."""
-        return {"dates": [self._dates.is_needed, self._dates.day_first]}
+        """Return what the sample has shown: whether and how dates must be rewritten, and which fields are numbers."""
+        return {"dates": [self._dates.is_needed, self._dates.day_first], "numbers": self._texts.marks}
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue from a snapshot."""
         is_needed, self._dates.day_first = state.get("dates", (False, None))
         self._dates.is_needed |= is_needed
+        self._texts.restore(state.get("numbers", {}), self.findings)
 
     def parse_bytes(self, data: bytes, line: int) -> list[Any]:
         """Return the items of a block whose first line has the number `line`. A good block is parsed as bytes."""
@@ -73,7 +78,7 @@ class JSONLinesParser(TextParser[Any]):
                 if not data.isascii():
                     data.decode()  # only to check the UTF-8: the decoder skips fields that the class lacks
                 # `fast_decoder` returns a function that decodes one line. BytesIO yields the lines.
-                return list(map(self._rows.fast_decoder(data), BytesIO(data)))
+                return self._rows.finish(list(map(self._rows.fast_decoder(data), BytesIO(data))))
         return super().parse_bytes(data, line)  # decodes the bytes, and calls `parse`
 
     def parse(self, text: str, line: int) -> list[Any]:
@@ -81,7 +86,7 @@ class JSONLinesParser(TextParser[Any]):
         lines = text.split("\n")
         try:
             # Line by line, because msgspec's `decode_lines` accepts two values in a line, or one over several.
-            return list(map(self._rows.fast_decoder(text), filter(None, lines)))
+            return self._rows.finish(list(map(self._rows.fast_decoder(text), filter(None, lines))))
         except ERRORS:
             return [self._item_or_refusal(each, number) for number, each in enumerate(lines, line) if each.strip()]
 
@@ -89,5 +94,8 @@ class JSONLinesParser(TextParser[Any]):
         """Return the item of a line, or a placeholder that the source sends to its port `error`."""
         try:
             return self._rows.item(text)
+        except JSONDecodeError as error:
+            problem = f"this is not JSON ({error.msg} at column {error.colno}); correct or remove the line"
+            return self.refuse(text, line, problem)
         except ValueError as error:
             return self.refuse(text, line, error)

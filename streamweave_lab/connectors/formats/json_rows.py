@@ -18,9 +18,9 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from itertools import islice
+from itertools import islice, tee
 from math import isinf
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -29,11 +29,14 @@ from streamweave_lab.connectors.formats.json_dates import JSONDates
 from streamweave_lab.connectors.formats.record_types import is_model, with_added
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
 
+if TYPE_CHECKING:
+    from streamweave_lab.connectors.formats.json_texts import JSONTexts
+
 ERRORS = (msgspec.DecodeError, ValueError, RecursionError)
 """The exceptions that a decoder raises for a bad text."""
 
 _LINES_INSPECTED = 5
-_VALUES_SAMPLED_FOR_DATES = 1000
+_VALUES_SAMPLED = 1000
 _MAX_INSPECTED_LENGTH = 64 * 1024
 _DIGITS_TO_ZEROS = bytes.maketrans(b"123456789E", b"000000000e")
 _HUGE_EXPONENT = re.compile(rb"e000++(?![^\s,\]}])")
@@ -43,7 +46,11 @@ _HUGE_EXPONENT = re.compile(rb"e000++(?![^\s,\]}])")
 class JSONRows:
     """Converts JSON to the class `types`, or to plain values if that is None. Each row gets the `added` columns."""
 
-    def __init__(self, types: Any, added: Mapping[str, Any], dates: JSONDates | None = None) -> None:
+    def __init__(
+        self, types: Any, added: Mapping[str, Any], dates: JSONDates | None = None, texts: JSONTexts | None = None
+    ) -> None:
+        self._texts = texts
+        """Reads numbers in quotes; None for messages."""
         self._dates = dates or JSONDates()
         """Rewrites dates to ISO 8601. It `has_fields` if a field may be a date, and `is_needed` if all rows need it."""
         self._added = added
@@ -64,7 +71,7 @@ class JSONRows:
             self._decode_directly = self._decode_untyped
 
     def fast_decoder(self, text: str | bytes) -> Callable[[Any], Any]:
-        """Return a decoder for the JSON texts in `text`. Its results are right; where it raises, call `item`."""
+        """Return a decoder for the JSON texts in `text`. Give its results to `finish`; on errors, call `item`."""
         if self._dates.is_needed or (self._typed is not None and not self._typed.is_plain(text)):
             return self._decode_carefully
         if self._decode_directly is None:
@@ -76,6 +83,10 @@ class JSONRows:
             if self._has_decimals and b"0" * 16 in _with_zeros_for_digits(text, without=b"."):
                 return self._decode_carefully
         return self._decode_directly
+
+    def finish(self, values: list[Any]) -> list[Any]:
+        """Return the items for the results of `fast_decoder` or `from_values`. Raises: ValueError."""
+        return self._texts.convert_all(values) if self._texts else values
 
     def from_values(self, values: list[Any], text: str) -> list[Any] | None:
         """Return the items for the values that `json` has found in `text`; None if they must be made from the text."""
@@ -93,8 +104,8 @@ class JSONRows:
         """Return the item for any JSON text, also with NaN. Raises: ValueError."""
         if (decode := self.fast_decoder(text)) != self._decode_carefully:
             with suppress(*ERRORS):
-                return decode(text)
-        return self._decode_carefully(text)
+                return self.finish([decode(text)])[0]
+        return self.finish([self._decode_carefully(text)])[0]
 
     def _decode_carefully(self, text: str | bytes) -> Any:
         self._float_texts = {}
@@ -112,12 +123,16 @@ class JSONRows:
             raise ValueError(f"this is nested too deeply; Python's limit is about {limit:,} levels") from None
 
     def _convert_or_retry_dates(self, typed: TypedRows, value: Any) -> Any:
-        """Convert a value to the class. If that fails, try again with its dates rewritten to ISO 8601."""
+        """Convert a value to the class. If that fails, try again with numbers for texts, and dates in ISO 8601."""
         try:
             return typed.convert(value)
-        except ValueError:
-            if not self._dates.has_fields:
+        except ValueError as refusal:
+            if not (self._texts or self._dates.has_fields):
                 raise
+            try:
+                value = self._texts.as_declared(value) if self._texts else value
+            except ValueError as error:
+                raise ValueError(f"{refusal}; {error}") from None
         if not self._dates.is_needed:  # or else they are rewritten already
             value = self._dates.in_iso(value)
         try:
@@ -130,10 +145,13 @@ class JSONRows:
                 raise ValueError(f"{refusal}; {error}") from None
         return typed.convert(value)
 
-    def learn_dates(self, texts: Iterable[str], findings: Findings, path: str) -> None:
-        """Find how the first values of a file write their dates."""
+    def learn(self, texts: Iterable[str], findings: Findings, path: str) -> None:
+        """Find how the first values of a file write their dates and numbers."""
+        for_dates, for_numbers = tee(self._objects(islice(texts, _VALUES_SAMPLED)))
         if self._dates.has_fields:
-            self._dates.learn(self._objects(islice(texts, _VALUES_SAMPLED_FOR_DATES)), findings, path)
+            self._dates.learn(for_dates, findings, path)
+        if self._texts:
+            self._texts.learn(for_numbers, findings)
 
     def _objects(self, texts: Iterable[str]) -> Iterator[dict[str, Any]]:
         for text in texts:

@@ -105,6 +105,14 @@ class TypeWatch:
             # The remedy shows the first name, so those that the node's code mentions come first.
             self._warn(view, sorted(names, key=lambda name: (name not in self._uses.texts, name)))
 
+    def note_cell(self, name: str, kind: str) -> None:
+        """Warn if the cells of a column are guessed one by one, and differ in their kinds.
+
+        Where the graph calculates with the column, a node refuses the odd cells and says why.
+        """
+        if not self._uses.of(name) & (Use.CALCULATED | Use.TIME) and (self._uses.of(name) or self._uses.shows_all):
+            self._findings.note_cell(name, kind, self._remedy.format(name=name))
+
     def note_refusal(self, name: str) -> None:
         """Warn if a row is refused for a type that some node did not ask for."""
         if view := self._would_accept.pop(name, None):

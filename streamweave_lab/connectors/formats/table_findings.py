@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import cast
 
 from streamweave_lab.connectors.formats.extra_rows import Row, Totals, has_label, is_units_row
-from streamweave_lab.connectors.formats.findings import Findings
+from streamweave_lab.connectors.formats.findings import NAME_THE_TYPES, Findings
 from streamweave_lab.connectors.formats.headers import Header
 from streamweave_lab.connectors.formats.typed_rows import TypedRows, has_defaults
 
@@ -149,6 +149,8 @@ class TableFindings:
                     f"of its values in {self._path}; give missing= or a class as types= to decide it"
                 )
                 self.findings.warn("source.type_changed", text, about=name)
+            if kind and name in self.findings.known.get("first cells", ()):  # an earlier file had no type for it
+                self.findings.note_cell(name, kinds[name], NAME_THE_TYPES.format(name=name))
             if kinds[name] and (name in known or len(known) < _MAX_COLUMNS):
                 known[name] = kinds[name]
         self.findings.known["kinds"] = known

@@ -63,6 +63,14 @@ class TextParser(Generic[T]):
         now, at least one. Bytes that cannot be decoded are U+FFFD here.
         """
 
+    def _looks_ahead(self) -> bool:
+        """Return whether the sample has left something open that later lines may show.
+
+        If so, the source gives further blocks to this parser and drops their items, while this returns True. Then it
+        calls `end`, and reads the file with a new parser, which finds the result in `findings`.
+        """
+        return False
+
     def parse(self, text: str, line: int) -> list[T | BadText]:
         """Return a new list with the items of a block. `line` is the number of its first line, counted from 1."""
         raise NotImplementedError

@@ -29,6 +29,7 @@ from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.formats.guessing import BY_CELL, UsedTexts
 from streamweave_lab.connectors.formats.json_rows import ERRORS
 from streamweave_lab.connectors.formats.record_types import fields_of
+from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.graph.fields.uses import NO_USES, FieldUses
 from streamweave_lab.graph.items.dict_rows import dict_builder
@@ -114,7 +115,8 @@ class EntryValues:
         converts_used_texts = types is None and any(map(uses.needs_values, uses.by_name))
         remedy = "give the source types= to decide it"
         self._used_texts = UsedTexts(uses, findings or Findings(), remedy) if converts_used_texts else None
-        self._converter_for = lru_cache(_REMEMBERED_LAYOUTS)(partial(_LayoutConverter, types=types, given=given))
+        new_converter = partial(_LayoutConverter, types=types, given=given, findings=findings or Findings())
+        self._converter_for = lru_cache(_REMEMBERED_LAYOUTS)(new_converter)
 
     def convert(self, entries: Sequence[Fields]) -> list[Any]:
         """Return an item for each entry. Raises: ValueError or another of ERRORS if one of them does not fit."""
@@ -168,7 +170,13 @@ class _LayoutConverter:
     """Converts the entries that have the same names, and JSON in the same fields."""
 
     def __init__(
-        self, names: tuple[bytes, ...], json_list: bytes | None, *, types: Any, given: Mapping[str, Any]
+        self,
+        names: tuple[bytes, ...],
+        json_list: bytes | None,
+        *,
+        types: Any,
+        given: Mapping[str, Any],
+        findings: Findings,
     ) -> None:
         if len(set(names)) < len(names):
             raise ValueError("it has the same field more than once, so a dict cannot hold it")
@@ -179,6 +187,7 @@ class _LayoutConverter:
             self._names.pop()  # `_json` itself is not a field of the item
         self._build_dicts = dict_builder(self._names)
         self._types = types
+        self._others = TableFindings(findings, path="")
         self._given = {name: kind for name, kind in given.items() if name in self._names}
         self._typed_rows = None
         """Makes objects of the class `types` from values that have their types already."""
@@ -236,7 +245,9 @@ class _LayoutConverter:
 
     def _new_cell_types(self, names: list[Any]) -> RowTypes:
         try:
-            cell_types = RowTypes(self._types, list(map(str, names)), Spelling(), given=self._given or None)
+            cell_types = RowTypes(
+                self._types, list(map(str, names)), Spelling(), others=self._others, given=self._given or None
+            )
         except ValueError:  # its message has a remedy for files
             wanted = [field.column for field in fields_of(self._types) if field.required]
             raise ValueError(f"it has the fields {show(names)}, and types= needs each of {wanted} once") from None

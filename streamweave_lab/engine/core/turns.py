@@ -158,8 +158,10 @@ class Core(BarrierTracker):
         self.row_judging_windows = [self.by_name[name] for name in sorted(by_row)]
         self.progress = Frontier(self.sinks)
         """The frontier of the run: the event time that all sinks have reached."""
-        self.field_uses = graph._field_uses_under(config)
-        tell_of_uses(nodes, self.field_uses, (graph._whole or graph)._clock_binders)
+        uses = graph._field_uses_under(config)
+        tell_of_uses(nodes, uses, (graph._whole or graph)._clock_binders)
+        has_no_cells = {node.name for node in nodes if not getattr(node, "_has_cells", True)}
+        self.field_uses = {name: each for name, each in uses.items() if name not in has_no_cells}
         self.columns = self._plan_columns(ordered)
         """Says which nodes get whole columns instead of rows."""
         self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]

@@ -103,7 +103,7 @@ _ROWS = (
     Code("data.fields_unknown", "warning", "A flat join has ended without knowing the fields of its left.", *_DOUBT),
     Code("data.rows_lack_fields", "warning", "Rows in the saved state lack fields that the new graph uses.", *_DOUBT),
     Code("data.aggregates_changed", "warning", "A resume has added or removed an aggregate.", *_DOUBT),
-    Code("data.wrong_sheet", "warning", "The sheet has none of the columns that the graph names.", *_DOUBT),
+    Code("data.types_mixed", "warning", "One column has values of two types, such as numbers and texts.", *_DOUBT),
     Code("data.never_equal", "warning", "A comparison can never be true.", *_DOUBT),
     Code("data.numbers_as_text", "warning", "Numbers are ordered or joined as text.", *_DOUBT),
     Code("data.times_as_text", "warning", "Dates or times are ordered as text.", *_DOUBT),

@@ -286,7 +286,10 @@ def test_whole_columns_are_converted_as_their_cells_are(cells, kind, spelling):
 @pytest.mark.parametrize(
     "options",
     [
-        {"delimiter": "::"},
+        {"delimiter": ":\n"},
+        {"delimiter": ':"'},
+        {"delimiter": ""},
+        {"quote": "<>"},
         {"delimiter": '"'},
         {"header": 0},
         {"skip_rows": -1},

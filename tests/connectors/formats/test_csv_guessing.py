@@ -6,6 +6,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.connectors import CSV
+from streamweave_lab.connectors.files.read import text_reader
 from streamweave_lab.errors import GraphError
 from tests.connectors.formats.test_csv_columns import Reader, shown
 
@@ -35,7 +36,9 @@ def test_a_column_that_is_empty_at_first_gives_none_and_then_numbers(tmp_path, t
     assert sw.Graph("g", empty).run_to_end()["out"].count == EMPTY_ROWS + 1
 
 
-def test_each_cell_of_such_a_column_is_guessed_by_itself(tmp_path):
+@pytest.mark.filterwarnings("ignore:.*has both")
+def test_each_cell_is_guessed_by_itself_if_the_values_begin_too_late(tmp_path, monkeypatch):
+    monkeypatch.setattr(text_reader, "_BYTES_AHEAD", 0)
     cells = {"7": 7, "007": "007", "true": True, "2026-05-02": date(2026, 5, 2), "2026-05-02 10:00 call": None}
     source = CSV("rows", late_values(tmp_path, [*cells, '"1,234"', "01/02/2026"]), types="guess")
     run = sw.Graph("g", source >> sw.Collect("out"), source.error >> sw.Count("refused")).run_to_end()

@@ -4,6 +4,7 @@ import json
 import re
 from dataclasses import make_dataclass
 from datetime import UTC, date, datetime, time
+from decimal import Decimal
 
 import pandas as pd
 import pydantic
@@ -122,6 +123,7 @@ def test_what_is_no_date_is_refused_with_its_field(source, cell):
 
 
 @pytest.mark.parametrize("kind", [JSONLines, JSONArray])
-def test_json_maps_names_only_to_dates_and_times(kind):
-    with pytest.raises(GraphError, match="only to datetime, date or time"):
-        kind("rows", __file__, types={"n": float})
+@pytest.mark.parametrize("options", [{"types": {"n": list}}, {"types": {"n": Decimal}}, {"decimal": ";"}])
+def test_json_refuses_types_and_options_that_it_cannot_follow(kind, options):
+    with pytest.raises(GraphError, match=next(iter(options))):
+        kind("rows", __file__, **options)

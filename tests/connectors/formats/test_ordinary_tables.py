@@ -172,7 +172,7 @@ def test_a_date_in_json_with_two_meanings_is_refused_with_the_option_that_reads_
 
 def test_resumed_json_lines_know_the_order_of_day_and_month():
     first, again = (JSONLines("rows", __file__, time="at", zone="UTC")._new_parser() for _ in range(2))
-    first.findings = parser_for("a\n").findings
+    first.findings = again.findings = parser_for("a\n").findings
     first.begin('{"at": "13/03/2024"}\n', complete=False)
     again.restore(first.snapshot())
     assert again.parse('{"at": "01/04/2024"}\n', 2) == [{"at": "2024-04-01"}]

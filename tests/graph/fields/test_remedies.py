@@ -96,7 +96,6 @@ def test_the_refusal_of_a_cover_sheet_names_the_other_sheets(report, options):
     assert items_of(XLSX("rows", report, sheet="Data", **options)) == [{"at": 1}]
 
 
-def test_a_cover_sheet_without_the_named_columns_gets_a_warning(report):
-    with pytest.warns(RuntimeWarning) as caught:
+def test_a_cover_sheet_without_the_named_columns_is_refused(report):
+    with pytest.raises(RunFailedError, match="give sheet= one of 'Data'"):
         items_of(XLSX("rows", report) >> sw.Reduce("total", sw.sum("at")))
-    assert any("give sheet= one of 'Data'" in str(each.message) for each in caught)

@@ -163,8 +163,9 @@ class Follower(TextReader):
 
     def prepare(self) -> Steps[None]:
         """Bring the tracks up to date with the disk. If files move meanwhile, list them again."""
-        if self._is_multi_file and not self._has_listed:
-            yield from self._sample_first_files(lambda: self._files.find().files.values())
+        if not self._has_listed:
+            is_single = not self._is_multi_file
+            yield from self._sample_first_files(lambda: self._files.find().files.values(), is_single=is_single)
         # These are the event times of the other shards, which must predate the listing.
         self._peer_progress = self._splits.read_peer_progress()
         self._listed_at = self._node.clock.now()

@@ -14,12 +14,12 @@ import codecs
 import json
 import re
 import zlib
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from datetime import datetime
 from itertools import chain
 from threading import Event
-from typing import Any
+from typing import Any, Literal
 
 from streamweave_lab.connectors.files.compression import CutOffError
 from streamweave_lab.connectors.files.file_kinds import wrong_format
@@ -27,8 +27,9 @@ from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.connectors.files.read.records.batches import Records, bad_record
 from streamweave_lab.connectors.files.read.records.source import RecordSource
-from streamweave_lab.connectors.formats.json_dates import JSONDates, split_types
+from streamweave_lab.connectors.formats.columns import Spelling
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
+from streamweave_lab.connectors.formats.json_texts import GivesJSON
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.durations import Duration
@@ -53,13 +54,14 @@ _decode = json.JSONDecoder().scan_once  # type: ignore[attr-defined]  # typeshed
 """Like `raw_decode`, but faster. `_decode(text, index)` gives the value and its end, or raises StopIteration."""
 
 
-class JSONArray(RecordSource):
+class JSONArray(RecordSource, GivesJSON):
     """Reads the elements of a JSON array one by one, without loading the file.
 
     - `path` is a file, folder, pattern or URL. With `follow`, new files are read as they arrive.
     - `key` says where the array is inside an object: "items", "data.items", or a list of keys if one has a dot.
     - `types` is a dataclass, TypedDict, Struct or pydantic model for the elements, or a mapping as for `JSONLines`.
-    - Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`, and dates as for `JSONLines`.
+    - Lists of paths, `time`, `file_column` and `partitions` are as for `Lines`, and dates and numbers in
+      quotes as for `JSONLines`.
 
     An element that does not fit `types` leaves by `error`. So does one that is not JSON, if its quotes and brackets are
     closed; otherwise the run usually fails. An element may have 16 million characters. If it repeats a key, the last
@@ -73,7 +75,9 @@ class JSONArray(RecordSource):
         *,
         key: str | Sequence[str] | None = None,
         types: type | Mapping[str, type] | None = None,
+        decimal: Literal[".", ","] | None = None,
         date_format: str | None = None,
+        missing: Collection[str] | None = None,
         encoding: str | None = None,
         follow: bool = False,
         time: Callable[[Any], float | datetime] | Names | None = None,
@@ -104,7 +108,7 @@ class JSONArray(RecordSource):
             "a".encode(encoding or "utf-8")
         except LookupError:
             raise GraphError(f'{self!r}: the encoding {encoding!r} is unknown; give one such as "cp1252"') from None
-        types, self._date_types = split_types(self, types)
+        types = self._take_options(types, Spelling(decimal, missing=missing))
         check_types(self, types)
         self.key = key
         self.types = types
@@ -117,13 +121,12 @@ class JSONArray(RecordSource):
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
         """Yield the elements of one file in batches, always from its beginning. `name` and `start` are not used."""
         keys = self.key.split(".") if isinstance(self.key, str) else list(self.key or ())
-        dates = JSONDates(self.types, self.time, self.date_format, self._date_types)
-        rows = JSONRows(self.types, content.added_columns, dates)
+        rows = JSONRows(self.types, content.added_columns, *self._converters(self.types))
         with closing(content.chunks(stop)) as chunks:
             document = _Document(chunks, content.name, self.encoding, rows)
             document.enter(keys)
             # `_findings` holds what the source has learned about the format, and its warnings, for all files.
-            rows.learn_dates(document.texts_ahead(), self._findings, content.name)
+            rows.learn(document.texts_ahead(), self._findings, content.name)
             for records in document.elements():
                 # For the run's progress: so many records were in so many bytes.
                 content.estimate_records(records.first + len(records.items), document.offset)
@@ -267,11 +270,9 @@ class _Document:
     def _items(self, values: list[Any], texts: list[str]) -> list[Any]:
         """Turn decoded elements into items: all at once if possible, or else one by one, to find the bad ones."""
         joined = ",".join(texts)
-        items = self._rows.from_values(values, joined)
-        if items is not None:
-            return items
         with suppress(*ERRORS):
-            return list(map(self._rows.fast_decoder(joined), texts))
+            items = self._rows.from_values(values, joined) or list(map(self._rows.fast_decoder(joined), texts))
+            return self._rows.finish(items)
         return [self._item(text, number) for number, text in enumerate(texts, self._elements_read + 1)]
 
     def _item(self, text: str, number: int) -> Any:

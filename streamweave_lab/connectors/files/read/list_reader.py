@@ -153,8 +153,7 @@ class ListReader(TextReader):
         """
         listing = yield from self._list()
         files = {name: file for name, file in listing.files.items() if self._files.is_mine(name)}  # on this shard
-        if len(listing.files) > 1:
-            yield from self._sample_first_files(listing.files.values)  # to detect what they share, such as the header
+        yield from self._sample_first_files(listing.files.values, is_single=len(listing.files) < 2)
         saved = saved_files(self._restored_state or {}, list(files), is_multi_file=self._is_multi_file)
         self._files.report_listing(listing)
         gone = [name for name, progress in saved.items() if name not in files and not progress.is_done]

@@ -1,7 +1,7 @@
 """SheetRows: turns the rows below the header of an Excel sheet into items.
 
-The source `XLSX` makes one for each sheet, and calls `begins_with_units`, `learn` and `items`, in this order. To find
-types, units and totals, it reuses the code for CSV files, which works on texts. So cells are turned into text for that;
+The source `XLSX` makes one for each sheet, and calls `begins_with_units`, `learn`, `look_ahead` and `items`.
+To find types, units and totals, it reuses the code for CSV files, which works on texts. So cells are turned into text;
 the subclass `Exact` of str marks a text that came from a stored number or date.
 
 With `types=`, all cells are converted from those texts. Without it, cells stay as they are stored, except for texts in
@@ -16,11 +16,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from datetime import date
 from decimal import Decimal
-from itertools import zip_longest
+from itertools import islice, zip_longest
 from typing import Any
 
 from streamweave_lab.connectors.files.read.records.batches import bad_record
-from streamweave_lab.connectors.formats.cell_values import Exact, is_iso
+from streamweave_lab.connectors.formats.cell_values import Exact, is_iso, is_likely_serial, is_number
 from streamweave_lab.connectors.formats.column_types import RowTypes, Spelling
 from streamweave_lab.connectors.formats.extra_rows import Totals
 from streamweave_lab.connectors.formats.table_findings import TableFindings
@@ -28,6 +28,8 @@ from streamweave_lab.graph.fields.uses import FieldUses, Use
 
 NumberedRow = tuple[int, list[Any]]
 """The number of a row, and its values."""
+_CELLS_AHEAD = 200_000
+"""How many cells are held in memory while a column waits for its first values."""
 
 
 class SheetRows:
@@ -66,6 +68,8 @@ class SheetRows:
         """The index of each column in which the graph needs numbers or dates, by name."""
         self._time_columns = {name for name in self._index_by_needed_name if Use.TIME in uses.of(name)}
         self._has_date_format = bool(spelling.date_format)
+        self._has_zone = spelling.has_zone
+        self._stored_names = [name for name in names if not uses.needs_values(name)]
         self._totals: Totals | None = None
         """Recognises a row of totals; None if none is looked for."""
         self._totals_row: bool | None = None
@@ -93,6 +97,17 @@ class SheetRows:
         data_rows = self._totals.without_totals(rows, is_sure=bool(totals_row)) if self._totals else rows
         self._types.learn(data_rows)
 
+    def look_ahead(self, rows: Iterator[NumberedRow]) -> list[NumberedRow]:
+        """Take and return as many of the next rows as the columns that begin empty need for their types."""
+        taken: list[NumberedRow] = []
+        while (
+            self._types.lacking and len(taken) * len(self._names) < _CELLS_AHEAD and (more := list(islice(rows, 200)))
+        ):
+            taken += more
+            self._types.look_ahead(list(zip(*(self._texts(row) for _, row in more), strict=True)))
+        self._types.learn_ahead()
+        return taken
+
     def items(self, rows: Iterator[NumberedRow]) -> Iterator[Any]:
         """Yield an item for each row, except for a last one with totals."""
         if (last := next(rows, None)) is None:
@@ -119,6 +134,9 @@ class SheetRows:
 
     def _parse_needed_cells(self, item: dict[str, Any]) -> dict[str, Any]:
         """Parse the text cells in the columns where the graph needs values. Other cells stay as they are stored."""
+        for name in self._stored_names:  # Excel stores 10115 as a number, and 01067 as text
+            if type(cell := item[name]) in (int, float) or (type(cell) is str and is_number(cell)):
+                self._types.watch.note_cell(name, type(cell).__name__)
         if to_parse := [name for name in self._index_by_needed_name if self._needs_parsing(name, item[name])]:
             cells = [""] * len(self._names)  # `convert` takes a whole row
             for name in to_parse:
@@ -128,12 +146,13 @@ class SheetRows:
         return item
 
     def _needs_parsing(self, name: str, value: Any) -> bool:
-        """Return whether a cell must be parsed. A number in a time column must, if there is a date format."""
+        """Return whether a cell must be parsed. A number in a time column must, if it stands for a date."""
         if name not in self._time_columns:
             return isinstance(value, str)
         if isinstance(value, str):
             return not is_iso(value)  # ISO text stays, because `time=` reads it, and functions may expect it
-        return self._has_date_format and isinstance(value, int | float)
+        is_serial = self._has_zone and is_likely_serial(str(value))
+        return isinstance(value, int | float) and (self._has_date_format or is_serial)
 
 
 def texts_of(row: list[Any], width: int) -> list[str]:

@@ -281,7 +281,7 @@ class FileSourceBase(InSplits[T], Divisible):
         self._splits.settle()
         state = dict(self._reader.snapshot())
         findings = dict(self._findings.known)
-        if self._has_several and findings:
+        if findings:
             state["findings"] = findings
         if self._partition_types is not None:
             state["partitions"] = self._partition_types.kind_by_column

@@ -22,13 +22,18 @@ from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.errors import GraphError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Iterator
 
     from streamweave_lab.connector_base.splits.split import Split, Steps
     from streamweave_lab.connector_base.splits.splits import Splits
     from streamweave_lab.connectors.files.file_set import File, FileSet
     from streamweave_lab.connectors.files.read.text_file import TextFile
     from streamweave_lab.connectors.formats.findings import Findings
+
+_UNFINISHED = "is sampling"
+"""A key of the findings, by which a run that is interrupted while it samples does so again."""
+_BYTES_AHEAD = 32 * 2**20
+"""How far all sampled files together are searched for the values of columns that begin empty."""
 
 _PEEK_BYTES = 512
 """How many bytes are parsed to find the first event time."""
@@ -118,21 +123,28 @@ class TextReader(Reader):
         # A pooled file may be closed between two reads, so that many files need few descriptors.
         return LocalInput(file.place, is_pooled=self._is_multi_file)
 
-    def _sample_first_files(self, files: Callable[[], Iterable[File]]) -> Steps[None]:
+    def _sample_first_files(self, files: Callable[[], Iterable[File]], *, is_single: bool) -> Steps[None]:
         """Show parsers the beginnings of the first files, before any file is read.
 
         The parsers note what they detect, such as the header, in the shared findings. Every shard samples the same
-        files, so all shards read their own files alike.
+        files, so all shards read their own files alike. A file that `is_single` is sampled only to look ahead in it.
         """
-        # A source sets this flag if a file's format may depend on other files. `known` has the findings so far.
-        if not getattr(self._node, "_samples_first_files", False) or self._findings.known:
+        # A source sets these flags if a file's format may depend on other files, or on its later lines.
+        if not getattr(self._node, "_looks_ahead" if is_single else "_samples_first_files", False):
             return
-        first_files = list(islice(files(), SAMPLED_FILES))
+        if self._findings.known and _UNFINISHED not in self._findings.known:  # the run has resumed
+            return
+        first_files = [
+            file for file in islice(files(), SAMPLED_FILES) if not (is_single and isinstance(file.place, Url))
+        ]
         names = tuple(file.name for file in first_files)
         findings, shared = self._findings, self._node._shared_by_parts
         if shared and names in shared:  # another shard of this process has sampled them, and gives the warnings
             findings.known, findings.fractions = deepcopy(shared[names])
             return
+        findings.known[_UNFINISHED] = True
+        may_grow = is_single and self._files.follow
+        chunks_ahead = iter(range(_BYTES_AHEAD // text_file.CHUNK_BYTES))
         for file in first_files:
             text = self._new_text(file)
             text.max_parse_bytes = 1  # only the sample matters, so parse as little as possible
@@ -143,9 +155,27 @@ class TextReader(Reader):
                     if chunk:
                         text.feed(chunk, opened)
                     yield 0 if chunk else THREAD_POLL_SECONDS
-                text.begin(complete=True)  # a file that is shorter than a sample is shown whole
+                text.begin(complete=not may_grow)  # a file that is shorter than a sample is shown whole
+                if not isinstance(file.place, Url) and text.parser._looks_ahead():
+                    yield from _look_ahead(text, opened, chunks_ahead, may_grow=may_grow)
+        del findings.known[_UNFINISHED]
         if shared is not None and findings.known:
             shared[names] = deepcopy((findings.known, findings.fractions))
+
+
+def _look_ahead(text: TextFile, file: ByteInput, chunks: Iterator[int], *, may_grow: bool) -> Steps[None]:
+    """Show a parser more of a local file, as long as it wants that and `chunks` has elements."""
+    text.max_parse_bytes, text.parser.gives_columns = None, False
+    for _ in chunks:
+        text.parse_whole_lines()
+        if not text.parser._looks_ahead():
+            break
+        if not (chunk := file.read(text_file.CHUNK_BYTES)):
+            text.flush(ended=not may_grow)  # for a last line without a line end
+            break
+        text.feed(chunk, file)
+        yield 0
+    text.parser.end()
 
 
 def state_at_last_sent(text: TextFile | None, split: Split | None) -> dict[str, Any] | None:

@@ -6,6 +6,7 @@ makes a parser for each file in `_new_parser`.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
 from decimal import Decimal
@@ -23,8 +24,9 @@ from streamweave_lab.connectors.formats.csv.plain_cells import types_problem
 from streamweave_lab.connectors.formats.encodings import GuessingParser
 from streamweave_lab.connectors.formats.guessing import clear_value, given_types_problem
 from streamweave_lab.connectors.formats.headers import HeaderOptions
-from streamweave_lab.connectors.formats.json_dates import JSONDates, split_types
+from streamweave_lab.connectors.formats.json_dates import expects_dates
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
+from streamweave_lab.connectors.formats.json_texts import GivesJSON
 from streamweave_lab.connectors.formats.record_types import check_types, field_names, fields_of, with_added
 from streamweave_lab.connectors.formats.text_parser import TextParser
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
@@ -103,7 +105,7 @@ class _LinesParser(GuessingParser[str]):
         return [with_added({"line": each}, self.added) for each in lines] if self.added else lines
 
 
-class JSONLines(FileSource[Value]):
+class JSONLines(FileSource[Value], GivesJSON):
     """Reads a file with one JSON value in each line. Blank lines are skipped.
 
     With `types` (a dataclass, TypedDict, msgspec Struct or pydantic model) each item is of that class. A line that is
@@ -111,11 +113,15 @@ class JSONLines(FileSource[Value]):
     cp1252 is not detected. A file that is one array of objects fails the run, unless it is one line with a line end.
 
     Dates in the field of `time` and in the fields of `types` are read as by `CSV`, also with `date_format`. In a dict
-    they become ISO text. With a mapping such as `types={"at": datetime}`, items are dicts in which these fields are
-    objects of the type datetime, date or time.
+    they become ISO text. With a mapping such as `types={"at": datetime, "zip": str}`, items are dicts in which these
+    fields have these types: str, int, float, bool, datetime, date or time.
 
-    These rules for dates do not apply to nested fields. The field names of `types` must match the keys exactly. Without
-    `types`, items are the values that `json.loads` returns. Use `JSONArray` for a file that holds one array.
+    Numbers in quotes, and words such as "n/a", are read as by `CSV`, also with `decimal` and `missing`: in the fields
+    that `types` declares as numbers, and in those that the graph calculates with or orders by name, if the first
+    objects show numbers there. Whole numbers in quotes stay text where `+` may be meant to join them.
+
+    These rules do not apply to nested fields. The field names of `types` must match the keys exactly. Otherwise, items
+    are the values that `json.loads` returns. Use `JSONArray` for a file that holds one array.
     """
 
     def __init__(
@@ -124,7 +130,9 @@ class JSONLines(FileSource[Value]):
         path: Paths,
         *,
         types: type[Value] | Mapping[str, type] | Literal["guess"] | None = None,
+        decimal: Literal[".", ","] | None = None,
         date_format: str | None = None,
+        missing: Collection[str] | None = None,
         encoding: str | None = None,
         follow: bool = False,
         time: Callable[[Value], float | datetime] | Names | None = None,
@@ -150,7 +158,7 @@ class JSONLines(FileSource[Value]):
             partitions=partitions,
             storage_options=storage_options,
         )
-        types, self._date_types = split_types(self, types)
+        types = self._take_options(types, Spelling(decimal, missing=missing))
         if types is not list:
             check_types(self, types)
         self._types = types
@@ -162,8 +170,7 @@ class JSONLines(FileSource[Value]):
             _declare_items(self, types)
 
     def _new_parser(self) -> TextParser[Value]:
-        dates = JSONDates(self._types, self.time, self.date_format, self._date_types)
-        return JSONLinesParser(self._types, dates, guess=not self.encoding)
+        return JSONLinesParser(self._types, *self._converters(self._types), guess=not self.encoding)
 
 
 class CSV(FileSource[Row], GivesColumns, GivesTexts):
@@ -171,13 +178,14 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
 
     The source detects each of these options that is None, and reports its findings in the Status:
 
-    - `delimiter`, `quote` and `escape` are single characters; "" turns `quote` or `escape` off. `skip_spaces` drops
-      spaces after a delimiter, but not inside quotes. It is detected if the header has one, or each delimiter does.
+    - `delimiter` may have several characters, as "::" has. `quote` and `escape` are single characters, or "" for none.
+    - `skip_spaces` drops spaces after a delimiter, but not inside quotes. It is detected if the header has one, or each
+      delimiter does.
     - `skip_rows` is the number of lines above the table. `header` says whether the table's first row has names.
     - `columns` names the columns of a file without a header. With `header=True` it replaces the names in the file.
       Otherwise such columns are `column_1`, `column_2` and so on. A repeated name gets a number: `at`, `at_2`.
-      A single unnamed column, such as the index that pandas writes, has the key "". Spaces around the names are dropped
-      if the graph asks for one without them, as `time="at"` does for the header "at ".
+      A single unnamed column, such as the index that pandas writes, has the key "". If the graph names a column that
+      the header has only in another case or with spaces, the rows get the graph's name: "at" for "AT" or "at ".
     - `units_row` and `totals_row` say whether the row below the header and a last row such as "Total,…" are left out.
       They are looked for unless all columns are text, and a warning names them; True leaves the row out without one.
       Units are recognised by a common one such as "kg" or "[°C]" above numbers, in a row without values. Totals are
@@ -195,6 +203,7 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
     - int, float, Decimal: "1234.5", "1,234.5", "1.234,5", "1 234,5". "(3.5)" and "3.5-" are negative.
     - date, datetime, time: ISO 8601, "31.12.2026", "12/31/2026 5:00 PM", "1 Mar 2026", "March 1, 2026", "01-Mar-26".
       Times are cut to microseconds. Dates with dots begin with the day, unless the first rows show otherwise.
+      Numbers such as 45352.5 are Excel's serial dates, from 1980 to 2049; so they are for a `time` with a `zone`.
     - bool: "true", "yes", "t", "y", "1" and their opposites.
     - str: the text unchanged. Lists, dicts and nested classes: JSON.
     - A field that allows None or has a default: also an empty cell, "NA", "NULL" and the like. `missing` replaces
@@ -203,7 +212,8 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
     A guessed column may have stray texts such as "#DIV/0!": in half of its first cells if the graph calculates with it
     or orders it, and otherwise in one of twenty. A word such as "several" keeps a column text if the graph only passes
     it on, or if a function of yours has that word. Codes such as 12, 13, 14A stay text unless the graph calculates
-    with them.
+    with them. A column that begins empty gets the type of its first values, for which the source searches up to 32 MiB
+    of local files. If it finds none, each cell is guessed alone, and `data.types_mixed` warns if their types differ.
 
     `decimal` ("." or ","), `date_format` (as for strptime, or "excel" for serial dates) and `missing` (texts such as
     "NA") describe the values. With one of them, or with `time` given by name, the default of `types` is `{}`. Otherwise
@@ -288,6 +298,7 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
             given_dialect, header_options._replace(columns=self.columns), types, spelling, given_types
         )
         self._samples_first_files = True  # besides the types, the header and the escape may come from another file
+        self._looks_ahead = not (self._wants_texts or isinstance(types, type))  # for columns that begin empty
         row_type = dict[str, Any] if types == "guess" else types or dict[str, str]
         _declare_items(self, row_type)
 
@@ -295,9 +306,10 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         wanted = self._columns_wanted  # set by the engine if later nodes take batches as columns; else None
         uses = self._uses.with_time(self.time)  # how the graph uses each column
         options = self._csv_options
-        options = options._replace(named={*uses.by_name, *(options.given_types or ())}, texts=uses.texts)
+        named = {*uses.by_name, *filter(None, uses.seen), *(options.given_types or ())}
+        options = options._replace(named=named, texts=uses.texts)
         if not self._wants_texts:
-            options = options._replace(uses=uses)
+            options = options._replace(uses=uses, spelling=options.spelling._replace(has_zone=expects_dates(self.time)))
         return CSVParser(options, guess=not self.encoding, wanted=wanted)
 
     def _keeps_text(self, name: str) -> bool | None:
@@ -343,13 +355,12 @@ def _dialect_problem(dialect: dict[str, Any]) -> str | None:
     characters = {option: character for option, character in dialect.items() if option != "skip_spaces"}
     in_effect = list(({"quote": '"'} | characters).values())  # with the default quote
     for option, character in characters.items():
-        if (
-            not isinstance(character, str)
-            or len(character) > 1
-            or character in ("\n", "\r")
-            or (option == "delimiter" and not character)
-        ):
-            return f"{option} must be one character other than a line end, not {character!r}"
-        if character and in_effect.count(character) > 1:
+        pattern, size = (
+            ("[^\r\n]+", "one or more characters") if option == "delimiter" else ("[^\r\n]?", "one character")
+        )
+        if not (isinstance(character, str) and re.fullmatch(pattern, character)):
+            return f"{option} must be {size} other than a line end, not {character!r}"
+    for character in filter(None, in_effect):
+        if sum(character in each for each in in_effect) > 1:
             return f"delimiter, quote and escape must differ, but two of them are {character!r}"
     return None

@@ -26,7 +26,8 @@ from streamweave_lab.connectors.files.read.sheet_rows import SheetRows, texts_of
 from streamweave_lab.connectors.formats.cell_values import is_continental
 from streamweave_lab.connectors.formats.column_types import Spelling
 from streamweave_lab.connectors.formats.guessing import given_types_problem
-from streamweave_lab.connectors.formats.headers import HeaderOptions, find_header, trimmed
+from streamweave_lab.connectors.formats.headers import HeaderOptions, as_named, find_header, trimmed
+from streamweave_lab.connectors.formats.json_dates import expects_dates
 from streamweave_lab.connectors.formats.record_types import check_types, field_names
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.durations import Duration
@@ -49,7 +50,8 @@ class XLSX(RecordSource, GivesTexts):
 
     - `path` is a file, folder, pattern or URL; .xls, .xlsb and .ods files are refused. With `follow`, new files are
       read as they arrive.
-    - `sheet` is a name, or a number from 0; by default the first visible sheet is read.
+    - `sheet` is a name, or a number from 0; by default the first visible sheet is read. If there are others, it must
+      have some column that the graph names.
     - The header and title rows are detected as for `CSV`, and `header`, `columns`, `skip_rows`, `units_row`,
       `totals_row` and `types` mean the same.
     - `decimal`, `date_format` and `missing` describe values that are stored as text. Without `types`, such texts are
@@ -59,7 +61,8 @@ class XLSX(RecordSource, GivesTexts):
 
     A cell gives its value as it is stored; a datetime has no zone. An empty cell is None, and so is one that a merged
     cell covers. A formula gives its saved result, or None if no spreadsheet program has calculated the file. An error
-    gives its text, such as "#DIV/0!".
+    gives its text, such as "#DIV/0!". `data.types_mixed` warns of a column that stores 10115 as a number and "01067" as
+    text; `types` gives it one type.
     """
 
     def __init__(
@@ -216,11 +219,13 @@ class XLSX(RecordSource, GivesTexts):
             )
             if found_header.present and self.columns is None:
                 # Strip the spaces around those names that the graph uses, or around all if a table node gets the rows.
-                found_header = found_header._replace(
-                    names=trimmed(found_header.names, {*uses.by_name, *(self._given_types or ())}, always=uses.is_table)
-                )
+                named = {*uses.by_name, *filter(None, uses.seen), *(self._given_types or ())}
+                names = trimmed(found_header.names, named, always=uses.is_table)
+                found_header = found_header._replace(names=as_named(names, named, uses.texts))
             # `found_header.start` is the index of the first row of data. In "continental" data, 1.234 may mean 1234.
-            spelling = self._spelling._replace(prefer_point=not is_continental(texts[found_header.start :]))
+            spelling = self._spelling._replace(
+                prefer_point=not is_continental(texts[found_header.start :]), has_zone=expects_dates(self.time)
+            )
             body = SheetRows(
                 place, found_header.names, margin, self.types, self._given_types, spelling, added, findings, uses
             )
@@ -232,6 +237,7 @@ class XLSX(RecordSource, GivesTexts):
                 detected["units"] = f"row {units_number}"
                 first_number += 1  # earlier releases have counted it
             body.learn(data, self._header_options.totals_row, is_whole=len(nonempty_rows) < _SAMPLE_ROWS)
+            data += body.look_ahead(rows)
         except ValueError as error:
             raise ValueError(f"{place}: {error}{elsewhere}") from None
         findings.note_header(found_header, texts)
@@ -244,7 +250,7 @@ class XLSX(RecordSource, GivesTexts):
                     bad_record(item, f"{place} has no column {absent[0]!r} for time={elsewhere}") for item in items
                 )
             elif uses.by_name and present.isdisjoint(uses.by_name):
-                self._findings.warn("data.wrong_sheet", f"{place} has no column that the graph names{elsewhere}", "")
+                raise ValueError(f"{place} has no column that the graph names{elsewhere}, or else this one")
         return first_number, items
 
     def _legacy_rows_above(self, nonempty_rows: list[list[str]], data_rows: int) -> int:

@@ -68,6 +68,11 @@ def detect_dialect(
     ]
     if of_known_width := [each for each in trials if each.width == width]:
         trials = of_known_width
+    if "::" in lines[0] and all(each.score < 1 for each in trials):
+        # Names and IPv6 addresses have "::" too, so a table must have a number, and a header or three fields.
+        colons = _best_quoting(lines, default._replace(delimiter="::"), given)
+        if colons.score > 0.9 and _count_values(colons) and (colons.width > 2 or _divides_names(colons)):
+            return colons.dialect
     if is_one_name and len(wanted) == 1 and not any(_has_header(each, wanted) for each in trials):
         return default  # a single column, whose values happen to have delimiters
     if not trials:

@@ -24,7 +24,7 @@ from streamweave_lab.connectors.formats.csv.records import CSVRecords, Dialect, 
 from streamweave_lab.connectors.formats.encodings import GuessingParser
 from streamweave_lab.connectors.formats.extra_rows import Totals, may_be_totals
 from streamweave_lab.connectors.formats.findings import Findings
-from streamweave_lab.connectors.formats.headers import Header, HeaderOptions, find_header, simplified, trimmed
+from streamweave_lab.connectors.formats.headers import Header, HeaderOptions, as_named, find_header, simplified, trimmed
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.uses import NO_USES, FieldUses
@@ -107,6 +107,8 @@ class CSVParser(GuessingParser[Any]):
         """The lines of the open record that could not be decoded, by their numbers."""
         self._begun_by_earlier_release = False
         """Whether an earlier release began this file. Its checkpoint has counted the items in its own way."""
+        self._is_looking_ahead = False
+        """Whether rows only serve to find the types of columns that begin empty, and do not become items."""
         self.findings = Findings()
 
     def begin(self, sample: str, *, complete: bool) -> None:
@@ -167,7 +169,7 @@ class CSVParser(GuessingParser[Any]):
             self._check_header(records[header.start - 1])
             # Strip spaces around the names, where the graph expects them without.
             names = trimmed(header.names, self._options.named, always=self._options.uses.is_table)
-            header = header._replace(names=names)
+            header = header._replace(names=as_named(names, self._options.named, self._options.texts))
         self._layout = _describe_layout(dialect, header, records)
         self._is_continental = dialect.delimiter != "," and is_continental(rows[header.start :])
         self._set_up_table(dialect, header.names)
@@ -290,6 +292,10 @@ class CSVParser(GuessingParser[Any]):
         self._learned_types = self._types.snapshot()
         self.detected_format = self._layout | self._types.detected_format
 
+    def _looks_ahead(self) -> bool:
+        self._is_looking_ahead |= bool(self._names and self._types.lacking)
+        return self._is_looking_ahead and bool(self._types.lacking)
+
     def parse(self, text: str, line: int) -> list[Any]:
         """Return the items of the records that end in this block."""
         if line < self._first_data_line or not self._names:
@@ -333,12 +339,24 @@ class CSVParser(GuessingParser[Any]):
 
     def _parse_rows(self, text: str, line: int) -> list[Any]:
         """Return the items of lines of data: all at once if the block is regular, and else record by record."""
-        items = None if self._records.open else self._convert_columns(self._records.dialect.columns(text))
-        if items is None:
+        columns = None if self._records.open else self._records.dialect.columns(text)
+        if self._is_looking_ahead:
+            self._look_ahead(columns, text)
+            return []
+        if (items := self._convert_columns(columns)) is None:
             items = self._items(self._records.feed(text.split("\n")[:-1], line))
         if not self._learned_types:
             self._publish_findings()
         return items
+
+    def _look_ahead(self, columns: Sequence[Sequence[str]] | None, text: str) -> None:
+        """Show the types the cells of a block. `columns` has them if the block is regular."""
+        width = len(self._names)
+        if not columns or len(columns) < width:
+            rows = (self._padded(each).fields for each in self._records.feed(text.split("\n")[:-1], 0))
+            columns = list(zip(*(row for row in rows if len(row) >= width), strict=False))
+        if columns:
+            self._types.look_ahead(columns)
 
     def parse_columns(self, data: bytes, line: int) -> Sequence[Any] | None:
         """Return the rows of a block as columns, or None if this block must go to `parse`.
@@ -475,6 +493,9 @@ class CSVParser(GuessingParser[Any]):
 
     def end(self) -> list[Any]:
         """Return the items of all held lines. A line with an open quote is refused, and those after it are read."""
+        if self._is_looking_ahead:
+            self._types.learn_ahead()
+            return []
         if self._open_header:
             held = self._open_header
             self._open_header = []

@@ -61,6 +61,8 @@ def dialect_problem(dialect: Dialect) -> str | None:
     """Return why the patterns cannot describe a file of this dialect."""
     if dialect.skip_spaces:
         return "the file has spaces after its delimiters"
+    if len(dialect.delimiter) > 1:
+        return "the file's delimiter has several characters"
     marks = dialect.delimiter + dialect.quote
     if not marks.isascii() or " " in marks or "\0" in marks or _CHARACTER_OF_VALUES.search(marks):
         return "the file's delimiter or quote can be a part of a value"

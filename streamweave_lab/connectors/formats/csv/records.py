@@ -19,6 +19,8 @@ _LONGEST_RECORD = 16 * 2**20
 """How many characters are held at most of an "open" record: one whose quote has not been closed yet."""
 UNCLOSED = "a quote is not closed; if quotes are ordinary characters in this file, give quote=''"
 """The `problem` of a record that ends inside quotes."""
+_STAND_IN = "\ud800"
+"""Half of a surrogate pair, which no decoded text has."""
 _LINES_COMPARED = 1000
 """How many of the lines after an open quote are looked at to tell whether they are rows."""
 
@@ -45,6 +47,9 @@ class Dialect(NamedTuple):
 
     def reader(self, lines: Iterable[str]) -> Iterator[list[str]]:
         """Return a reader that raises `_csv.Error` for a misplaced quote."""
+        if len(self.delimiter) > 1:  # the module `csv` takes only one character
+            rows = self._replace(delimiter=_STAND_IN).reader(line.replace(self.delimiter, _STAND_IN) for line in lines)
+            return ([cell.replace(_STAND_IN, self.delimiter) for cell in row] for row in rows)
         if self.escape:
             lines = map(self._with_other_escapes_kept, lines)
         reader: Iterator[list[str]] = _csv.reader(
@@ -97,7 +102,7 @@ def _split_columns(text: str, delimiter: str) -> list[list[str]] | None:
         data = data.replace(b"\r", between + b"\r").replace(b"\n", b"\n" + between)
     marked = data.decode("utf-8", "surrogatepass")
     cells = marked.split(delimiter)
-    line_count = (len(marked) - len(text) + 1) // 2  # each line has gained two delimiters
+    line_count = -((len(text) - len(marked)) // (2 * len(delimiter)))  # each line has gained two delimiters
     step, remainder = divmod(len(cells) - 1, line_count)  # `step` is the number of columns, plus one for the line end
     if remainder or cells[step - 1 :: step].count(end) != line_count:
         return None

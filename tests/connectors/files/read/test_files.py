@@ -110,7 +110,7 @@ def test_a_line_that_is_no_json_leaves_by_error_with_its_place(read, folder):
     items, [failure] = read(JSONLines("events", file))
     assert items == [{"a": 1}, [2]]
     assert failure.item == "hello"
-    assert str(failure.error) == f"{file}, line 2: Expecting value: line 1 column 1 (char 0)"
+    assert str(failure.error).startswith(f"{file}, line 2: this is not JSON")
 
 
 def test_a_line_that_is_not_utf8_leaves_by_error_as_bytes(read, folder):
