@@ -129,7 +129,7 @@ class XLSX(RecordSource, GivesTexts):
         self.date_format = date_format
         self.columns = None if columns is None else list(columns)
         self._header_options = table._replace(header=header, columns=self.columns)
-        with needing("connectors.XLSX", "tables"):
+        with needing("connectors.XLSX", "tables", "defusedxml", "openpyxl"):
             import_module("defusedxml")  # with it, openpyxl refuses XML that expands without a bound
             import_module("openpyxl")  # a missing extra is reported when the graph is drawn
 

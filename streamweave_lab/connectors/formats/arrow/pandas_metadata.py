@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from streamweave_lab.extras import needing
+
 
 def range_indexes(schema: Any) -> dict[str, range]:
     """Return the values of each named RangeIndex, such as 0, 1, 2. pandas saves only its bounds, and no column."""
@@ -28,6 +30,7 @@ def period_frequency(field: Any) -> str | None:
 
 def period_texts(frequency: str, column: Any) -> list[str | None]:
     """Return an Arrow column of periods, which pandas saves as whole numbers, as texts such as "2026-01"."""
-    import pandas as pd
+    with needing("reading a column of pandas periods", "pandas"):
+        import pandas as pd
 
     return [None if each is None else str(pd.Period(ordinal=each, freq=frequency)) for each in column.to_pylist()]

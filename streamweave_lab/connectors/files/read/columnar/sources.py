@@ -79,7 +79,7 @@ class _ColumnarSource(RecordSource, GivesColumns):
         self.types = types
         # With this, every shard (copy of the graph) first opens the same few files, and so finds the same columns.
         self._samples_first_files = self._has_several
-        with needing(f"connectors.{type(self).__name__}", "tables"):
+        with needing(f"connectors.{type(self).__name__}", "tables", "pyarrow"):
             import pyarrow  # noqa: F401 - a missing extra is reported when the graph is drawn
 
     def _open(self, content: Content, stop: Event) -> AbstractContextManager[ColumnarFile]:
