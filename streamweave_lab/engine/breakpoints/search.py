@@ -234,7 +234,7 @@ class Search:
             message = f"the breakpoint at {self._port}: {sentence}"
             self._events.add("data.breakpoint_problem", message, level="warning", port=self._port)
 
-    def warn_of_zone(self, expression: object) -> None:
+    def warn_of_zone(self, text: str) -> None:
         """Do nothing: a condition changes no result."""
 
     def warn_of_tie(self) -> None:

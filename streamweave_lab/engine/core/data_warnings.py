@@ -81,12 +81,15 @@ class DataWarnings(Watcher):
         if name in graph._tie_warnings:
             self._runner.tell(SHARD_ORDER, graph._tie_warnings.pop(name), "warning")
 
-    def warn_of_zone(self, expression: object) -> None:
+    def warn_of_zone(self, text: str) -> None:
         """Report that an expression takes times for UTC, if a source before the node was given another zone."""
-        for source, zone in self._zones_before[:1]:
+        told = self._runner.core.zone_warnings  # a later node may calculate it again, when it makes rows of columns
+        if self._zones_before and not self._runner.node.hears_marks and text not in told:
+            told.add(text)
+            source, zone = self._zones_before[0]
             self.warn(
                 "data.unknown_zone",
-                f"{expression} takes times without a zone for UTC, although {source} has the zone {zone}; put "
+                f"{text} takes times without a zone for UTC, although {source} has the zone {zone}; put "
                 f'.dt.replace_time_zone("{zone}") before the conversion, or .dt.replace_time_zone("UTC") if they are '
                 f"in UTC",
             )

@@ -36,6 +36,8 @@ class FactCollector:
         self._refused: dict[tuple[str, ErrorKind], ItemsRefused] = {}
         """Those of `facts` that count refused items, by node and kind of error."""
         self.failed_frames = FailedFrames()
+        self.zone_warnings: set[str] = set()
+        """The expressions that were reported for taking times for UTC."""
         self.halted = False
         """Whether the run has failed or was stopped, so that no node gets another turn."""
         self.is_memory_full = False

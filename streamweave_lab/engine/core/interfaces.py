@@ -185,6 +185,7 @@ class Turns(Protocol):
     halted: bool  # whether the run has failed or was stopped
     has_kept: bool  # whether the run has failed, and its items wait for a resume
     is_whole: bool  # whether no failure has left a node in the middle of its work
+    zone_warnings: set[str]  # the expressions that were reported for taking times for UTC
     final_snapshots: dict[str, NodeSnapshot]  # by node: its snapshot when it ended
     needs_final_snapshots: bool  # whether nodes take a snapshot when they end
     end_holders: int  # while it is not 0, a source without more items does not end

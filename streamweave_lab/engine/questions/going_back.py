@@ -123,8 +123,8 @@ def check_plan(graph: str, plan: GoingBack) -> None:
 
 
 def clock_text(at: float) -> str:
-    """Return a wall time in local time."""
-    return f"{datetime.fromtimestamp(at).astimezone():%Y-%m-%d %H:%M:%S}"
+    """Return a wall time in local time, with the name of the zone."""
+    return f"{datetime.fromtimestamp(at).astimezone():%Y-%m-%d %H:%M:%S %Z}"
 
 
 class WaysBack(Protocol):

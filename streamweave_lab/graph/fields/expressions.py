@@ -478,6 +478,11 @@ class Expression:
         return gives if isinstance(gives, str) else gives(self)
 
     @cached_property
+    def _text(self) -> builtins.str:
+        """Its `repr`, for code that needs it for each item."""
+        return repr(self)
+
+    @cached_property
     def _clock(self) -> Clock:
         """What is known of its times. For a field, the engine may set this; see `operations/clocks.py`."""
         return self._operation.clock(self)

@@ -166,7 +166,9 @@ class TextMethods(_Namespace):
     ) -> Expression:
         """Read a time in a format such as "%d/%m/%Y %H:%M", as `date_format=` does. Blank text is missing.
 
-        Without a format, the text must be ISO 8601, begin with the year, or name the month. `%Z` reads UTC and GMT.
+        Without a format, the text must be ISO 8601, begin with the year, or name the month. `%Z` reads UTC, GMT and
+        names such as Europe/Berlin, but not letters such as CST, which have several meanings.
+
         Text that does not fit is refused, or missing with `strict=False`. A time with an offset is converted to
         `time_zone`, or to UTC. One without is put into `time_zone`, as by `.dt.replace_time_zone`.
         """

@@ -113,7 +113,7 @@ def zone_of_local_times(expression: Expression) -> tzinfo | None:
     """Return the zone of the times without one that a method has met. If it would take them for UTC, it may warn."""
     zone = expression._inputs[0]._clock.zone
     if zone is None and expression._gives == "datetime" and (warnings := current_node_warnings()) is not None:
-        warnings.warn_of_zone(expression)
+        warnings.warn_of_zone(expression._text)
     return zone
 
 

@@ -51,7 +51,7 @@ def calculated(apply: Callable[[Any, Any], Any], one: Any, other: Any) -> Any:
 
 def _has_fixed_length(step: Any) -> bool:
     """Return whether a step is no step of the calendar. That of a library shows it by what it does to two times."""
-    if isinstance(step, timedelta | date) or type(step).__module__ == "numpy":
+    if kind_of_value(step) is not None or type(step).__module__ == "numpy":
         return True
     one, other = ((each + step) - each for each in _PROBES)
     return bool(one == other and abs(one) < _DAY)

@@ -24,7 +24,7 @@ class NodeWarnings(Protocol):
     def warn_of_tie(self) -> None:
         """Report the node's warning in `Graph._tie_warnings`, if it has one."""
 
-    def warn_of_zone(self, expression: object) -> None:
+    def warn_of_zone(self, text: str) -> None:
         """Report that an expression takes times for UTC, if a source before the node was given another zone."""
 
     def excuses(self, name: str, row: Any, was_found: Callable[[], bool], *, is_nested: bool) -> bool:

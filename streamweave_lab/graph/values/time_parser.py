@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from datetime import UTC, datetime, time
+from datetime import UTC, datetime, time, tzinfo
 from functools import lru_cache
 
-DIRECTIVE = re.compile(r"%(\.?[369]?f|:z|-[dmHIMSj]|.?)", re.DOTALL)
+DIRECTIVE = re.compile(r"%(\.?[369]?f|[:#]z|-[dmHIMSj]|.?)", re.DOTALL)
 _PORTABLE = frozenset("aAbBcdfGHIjmMpSuUVwWxXyYzZ%")
 """The last letters of the directives that Python has on every system."""
 _SHORT_FORMS = {"F": "%Y-%m-%d", "T": "%H:%M:%S", "R": "%H:%M", "D": "%m/%d/%y", "+": "%Y-%m-%dT%H:%M:%S%.f%:z"}
@@ -120,8 +120,9 @@ def plain_formats(date_format: str) -> tuple[str, ...]:
 def _in_format(text: str, date_format: str) -> datetime:
     nanoseconds = r"(?<=\d{6})\d{3}(?!\d)" if "%9f" in date_format else r"(?<=\d[.,:]\d{6})\d+"
     for each in plain_formats(date_format):
-        shorter = re.sub(nanoseconds, "", text) if "%f" in each else text
-        for variant in dict.fromkeys((text, shorter)):
+        mended = re.sub(nanoseconds, "", text) if "%f" in each else text
+        mended = re.sub(r"[-+]\d\d$", r"\g<0>00", mended) if each.endswith("%z") else mended  # as PostgreSQL writes it
+        for variant in dict.fromkeys((text, mended)):
             if moment := _with_zone_name(variant, each):
                 return moment
     raise ValueError(f"does not fit the format {date_format!r}")
@@ -130,7 +131,7 @@ def _in_format(text: str, date_format: str) -> datetime:
 def _with_zone_name(text: str, plain_format: str) -> datetime | None:
     """Return the time, or None if the text does not fit. Each of its words is tried for %Z. Raises: ZoneNameError."""
     before, has_name, after = plain_format.partition("%Z")
-    last_words = re.findall("[A-Za-z]+", text)[-_MOST_WORDS:] if has_name else [""]
+    last_words = re.findall(r"[A-Za-z]+(?:/[A-Z][\w+-]*)*|[-+]\d+$", text)[-_MOST_WORDS:] if has_name else [""]
     for name in reversed(last_words):
         try:
             moment = datetime.strptime(text, before + name + after)
@@ -138,10 +139,19 @@ def _with_zone_name(text: str, plain_format: str) -> datetime | None:
             continue
         if not name or moment.tzinfo is not None:
             return moment
-        if name.upper() not in _UTC_NAMES:
-            raise ZoneNameError(
-                "names its zone by letters that have several meanings; write these letters in the place of %Z, and "
-                'give the zone that they stand for, such as "America/New_York"'
-            )
-        return moment.replace(tzinfo=UTC)
+        return moment.replace(tzinfo=_zone_for(name))
     return None
+
+
+def _zone_for(name: str) -> tzinfo:
+    if name.upper() in _UTC_NAMES:
+        return UTC
+    if not name.isalpha():
+        from streamweave_lab.graph.checks.zones import find_zone  # the import of zoneinfo takes milliseconds
+
+        with suppress(ValueError):
+            return find_zone(name)
+    raise ZoneNameError(
+        "names its zone by letters that are unknown or have several meanings; write these letters in the place of %Z, "
+        'and give the zone that they stand for, such as "America/New_York"'
+    )

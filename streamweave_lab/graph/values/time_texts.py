@@ -36,7 +36,7 @@ def _filled_in(moment: datetime, match: re.Match[str]) -> str:
     directive = match[1]
     if len(directive) == 1:
         return match[0]
-    if directive == ":z":
+    if directive.endswith("z"):
         return (offset := moment.strftime("%z")) and f"{offset[:3]}:{offset[3:5]}"
     if directive.startswith("-"):
         return str(int(moment.strftime(f"%{directive[1]}")))

@@ -46,6 +46,9 @@ def readers(text, date_format, folder):
         ("2025-01-21 12:00:00.125000789", "%F %T%.f", IN_TOKYO + timedelta(seconds=0.125)),
         ("21/01/25 12:00:00,2500001 +00:00", "%d/%m/%y %T,%f %:z", NOON + timedelta(seconds=0.25)),
         ("20250121 120000250000999", "%Y%m%d %H%M%S%9f", IN_TOKYO + timedelta(seconds=0.25)),
+        ("2025-01-21 13:00 Europe/Berlin", "%F %R %Z", NOON),
+        ("2025-01-21 15:00 +03", "%F %R %Z", NOON),
+        ("2025-01-21 07:00:00.000000001-05", "%F %T%.f%#z", NOON),
         ("21.1.2025 12:00:00", "%-d.%-m.%Y %T%.f", IN_TOKYO),
         ("Tue, 21 Jan 2025 12:00:00 GMT", None, NOON),
         ("2025-01-21 12:00:00 UTC", None, NOON),
@@ -65,6 +68,7 @@ def test_a_text_is_the_same_instant_everywhere(text, date_format, instant, tmp_p
     ("text", "date_format", "words"),
     [
         ("2025-01-21 12:00 IST", "%F %R %Z", "several meanings"),
+        ("2025-01-21 12:00 Europe/Atlantis", "%F %R %Z", "unknown"),
         ("2025-01-21 10.30", None, "10.30"),
         ("2025-01-21+01:00", None, "2025-01-21"),
         ("2025-01-21T12:00:00+01:99", None, "01:99"),

@@ -62,6 +62,7 @@ def test_the_zone_follows_its_field_through_the_graph(steps, hour, kind):
     "steps",
     [
         lambda: sw.Assign("a", hour=utc_hour("end")),
+        lambda: sw.Assign("a", end=sw.col("end").dt.convert_time_zone("UTC")),
         lambda: sw.Assign("a", at=lambda row: row["end"], hour=utc_hour(at)),
         lambda: sw.Map("m", dict) >> sw.Assign("a", hour=utc_hour(at)),
         lambda: sw.Assign("a", hour=utc_hour(sw.coalesce("at", "end"))),
