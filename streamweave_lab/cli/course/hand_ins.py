@@ -7,7 +7,6 @@ belongs to the lesson with which it shares the most lines that no other lesson h
 from __future__ import annotations
 
 import json
-import re
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -17,12 +16,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from streamweave_lab.cli.course.handout import has_tag, lessons
+from streamweave_lab.cli.course.installs import without_installs
 from streamweave_lab.examples.exercises import Verdict
 from streamweave_lab.jupyter.lab.copies import read
 
 _FEWEST_SHARED_LINES = 5
-_INSTALLS = re.compile(r"(?m)^([ \t]*)(?:[%!].*)?(?:pip3?|conda|mamba|apt|apt-get) +(?:-\S+ +)*(?:un)?install\b.*")
-"""Matches a line that would change the teacher's packages. Group 1 is its indentation."""
 
 
 class Step(NamedTuple):
@@ -89,7 +87,7 @@ def _with_checks(path: Path, cells: list[tuple[str, str]], lesson: Path) -> Hand
         if place in checks:
             steps.append(checks[place])
         elif kind == "code":
-            steps.append(Step(f"cell {number}", _INSTALLS.sub(r"\1pass", text)))
+            steps.append(Step(f"cell {number}", without_installs(text)))
     without_repeats = [step for step, _ in groupby([*steps, *checks.values()])]
     notes = [f"{check.place} was changed or deleted" for check in checks.values() if ("code", check.code) not in cells]
     return HandIn(path, lesson.stem, without_repeats, dict.fromkeys(range(1, len(checks) + 1)), notes)

@@ -5,6 +5,7 @@ import json
 import re
 import signal
 import socket
+from types import SimpleNamespace
 
 import psutil
 import pytest
@@ -12,6 +13,7 @@ from click.testing import CliRunner
 
 from streamweave_lab.cli.course import hand_ins
 from streamweave_lab.cli.course.handout import has_tag, install_cell, lessons, write_handout
+from streamweave_lab.cli.course.installs import without_installs
 from streamweave_lab.cli.main import main
 from streamweave_lab.jupyter.lab.copies import read
 
@@ -89,11 +91,63 @@ def test_each_real_lesson_is_recognised_under_any_name_and_the_runbooks_are_left
 
 @pytest.mark.parametrize(
     "line",
-    [install_cell("file:///a")["source"], "!pip -q install a", "pip install a", "!{sys.executable} -m pip uninstall a"],
+    [
+        install_cell("file:///a")["source"],
+        "!pip -q install a",
+        "pip install a",
+        "pip install a \\\n  b",
+        "!{sys.executable} -m pip uninstall a",
+        "%pip install -q \\\n    a \\\n    b",
+        "!pip3.12 \\\n  --index-url http://a install b",
+        "%conda install -y a",
+        "!!sudo apt-get -y install a",
+        "!uv pip install 'a[b]>=1' # it's needed",
+        "get_ipython().system('pip install a')",
+    ],
 )
 def test_a_line_that_installs_is_left_out_and_the_rest_of_its_cell_stays(folder, line):
     save(folder / "a.ipynb", TITLE, f"if True:\n    {line}\nx = 1")
     assert next(hand_ins.find_hand_ins(folder)).steps[0].code == "if True:\n    pass\nx = 1"
+
+
+@pytest.mark.parametrize(
+    "cell",
+    [
+        "said = !pip install \\\n  a\nx = len(said.n) * 0 + 1",
+        "try:\n    import nowhere\nexcept ImportError:\n    %pip install \\\n        nowhere\nx = 1",
+        "%%capture\n!pip install \\\n  a\nx = 1",
+        "%%time\npip install a\nx = 1",
+        "%%bash\nif true; then\n  pip install \\\n    a\nfi\necho 1",
+    ],
+)
+def test_the_rest_of_a_cell_runs_wherever_its_install_stands(cell):
+    names = {}
+
+    def run_cell_magic(magic, _line, body):
+        if magic == "bash":
+            names["x"] = int(body == "if true; then\necho\nfi\necho 1\n")
+        else:
+            exec(body, names)
+
+    shell = SimpleNamespace(run_cell_magic=run_cell_magic, getoutput={"echo": SimpleNamespace(n="")}.get)
+    names["get_ipython"] = lambda: shell
+    exec(without_installs(cell), names)
+    assert names["x"] == 1
+
+
+@pytest.mark.parametrize(
+    "cell",
+    [
+        'hint = """\n!pip install a\npip install b\n"""',
+        "%%writefile setup.sh\npip install a",
+        "!ls install",
+        "pip = 1  # pip install a",
+        "get_ipython().system(install)",
+        "def install(:\n  x = (\n y",
+    ],
+)
+def test_a_cell_that_only_speaks_of_installing_stays_as_it_is(cell):
+    assert without_installs(cell) == cell
 
 
 def test_what_cannot_be_run_gets_a_row_and_hidden_files_get_none(folder):
