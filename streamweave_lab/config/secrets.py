@@ -17,8 +17,9 @@ from pydantic import BaseModel, SecretBytes, SecretStr
 
 from streamweave_lab.config.aliases import alternatives
 from streamweave_lab.masking.hiding import MASK as MASK
-from streamweave_lab.masking.hiding import hide_undeclared
+from streamweave_lab.masking.hiding import hide_undeclared, secrets_among
 from streamweave_lab.masking.spellings import Spellings
+from streamweave_lab.masking.undeclared_secrets import may_be_secret
 
 SHORTEST = 4
 """The fewest characters of a secret that is masked in texts. Masking a shorter one in other words would reveal it."""
@@ -53,9 +54,8 @@ class Secrets:
         """
 
     def learn(self, config: object, nodes: Iterable[object] = ()) -> None:
-        """Hide the secrets of `config` too, from now on, and those that were passed to the constructors of `nodes`."""
-        # A connector keeps the login that was passed to its constructor in `_drawn_secrets`.
-        holders = [config, *(getattr(node, "_drawn_secrets", None) for node in nodes)]
+        """Hide the secrets of `config` too, from now on, and those that `nodes` have in their attributes."""
+        holders = [config, *map(_secrets_of_node, nodes)]
         known = self._spellings
         long_enough = [secret for secret in secrets_in(holders) if len(secret) >= SHORTEST]
         all_secrets = {*known, *long_enough}
@@ -80,6 +80,15 @@ class Secrets:
         for spellings in self._spellings.values():
             text = spellings.replace(text, MASK)
         return text
+
+
+def _secrets_of_node(node: object) -> list[object]:
+    """Return a node's attributes that are SecretStr, or texts with the name of a secret."""
+    attributes = dict(getattr(node, "__dict__", {}))
+    named = ((name, text) for name, text in attributes.items() if type(text) is str and may_be_secret(name, text))
+    declared = (value for value in attributes.values() if type(value) is SecretStr)
+    # A connector keeps the login that was passed to its constructor in `_drawn_secrets`.
+    return [attributes.get("_drawn_secrets"), *declared, *map(SecretStr, secrets_among(named))]
 
 
 def same_value(one: Any, other: Any) -> bool:

@@ -72,6 +72,15 @@ class Failure(Generic[T]):
         return hide_undeclared(f"Failure(node={self.node!r}, item={item}, error={error}, time={self.time!r})")
 
 
+class ErrorText(str):
+    """What may be shown of an error in a redacted item. It begins with the error's class, and has no quotes."""
+
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        return str.__str__(self)
+
+
 def details_of(failure: Failure[Any], fields: Mapping[Any, Any]) -> dict[str, Any]:
     """Return the columns that a table adds to those of a failure: `error_type`, and the `fields` of its item.
 
@@ -79,8 +88,10 @@ def details_of(failure: Failure[Any], fields: Mapping[Any, Any]) -> dict[str, An
     field has it. Thus a column means the same in every row, whatever the other fields of its item are.
     """
     renamed = {_column_name(name): value for name, value in fields.items()}
-    is_error = isinstance(failure.error, BaseException)  # the graph's `redact` may have replaced it
-    return {"error_type": type(failure.error).__name__ if is_error else None, **renamed}
+    error: object = failure.error  # the graph's `redact` may have replaced it by anything
+    if isinstance(error, ErrorText):
+        return {"error_type": error.partition("(")[0].partition(":")[0], **renamed}
+    return {"error_type": type(error).__name__ if isinstance(error, BaseException) else None, **renamed}
 
 
 def _column_name(field: object) -> str:

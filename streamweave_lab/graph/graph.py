@@ -71,10 +71,10 @@ class Graph(OwnNames):
     drew them. Both include those of each `Part` that is among the paths, or that a path uses.
 
     - `redact(port, item)` returns what may be shown of an item outside the graph, for example when a port such as
-      "parse.out" is tapped. By default that is the item's `repr`, cut to 200 characters. If you give such a function,
-      errors are shown by type and place only, because their text may quote an item. The program that runs the graph
-      gets both unchanged from a RunFailedError: `failed.item` and `failed.error`. Warnings then quote no value.
-      Names of fields, files and splits are still shown, and so is how far event time has come.
+      "parse.out" is tapped. By default that is the item's `repr`, cut to 200 characters. Your function gets a copy,
+      and also the rows inside a Failure, a window's result, a pair or a list. Errors are then shown by type and place
+      only, and keys only if it reveals them; see `Withheld`. Checkpoints and sinks get whole items, and so does
+      a RunFailedError: `failed.item` and `failed.error`. The page "Security" lists what cannot be hidden.
     - `supervise` says by the name of a node what happens when it fails: a `Supervision` or the name of its policy, as
       in `supervise={"parse": "restart"}`. If a node fails that is not named here, the run fails.
     - `quiet` says by the name of a source how long it may bring no item before that counts as trouble: a duration,

@@ -13,7 +13,7 @@ from functools import cache
 from typing import Any
 
 from streamweave_lab.masking.spellings import Spellings
-from streamweave_lab.masking.undeclared_secrets import NAME, PLACEHOLDER, is_secret_name
+from streamweave_lab.masking.undeclared_secrets import LOOKS_RANDOM, NAME, PLACEHOLDER, is_named_secret
 
 MASK = "**********"
 """Shown instead of a secret."""
@@ -38,9 +38,6 @@ _IN_CONTEXT = rf"""
 """
 """Group 1 announces a secret, and group 3 is the secret. No search passes the next one's start, so time is linear."""
 
-_TELLING_NAME = r"(?i)(^|_)(keys?|pass|pat|auth|token|secret|password|webhook)(_|$)"
-_NAME_OF_OTHER_THING = r"(?i)^(old)?pwd$|(?<!webhook)_(file|path|dir|sock|id|name|url|uri|host|endpoint)$"
-_RANDOM = r"(?i)(?<![a-z\d])(?=[a-z]*+\d)(?=\d*+[a-z])[a-z\d]{10}"
 _HARMLESS_VALUE = r"(?is).{,7}|[\d.]{,11}|postgres|password|disabled|required|optional|[~.]?/.*\.\w{2,5}"
 """Too short, a number, a usual word or a file. Masking these would garble other texts."""
 
@@ -85,6 +82,12 @@ def environment_secrets_in(data: bytes) -> tuple[str, ...]:
     return tuple(secret for secret in _Environment.spellings if os.fsencode(secret) in data)
 
 
+def secrets_among(variables: Iterable[tuple[str, str]]) -> Iterator[str]:
+    """Yield those secrets in pairs of a name and a text that can be masked without garbling other texts."""
+    found = (secret for name, text in variables for secret in _secrets_of(name, text.strip()))
+    return (secret for secret in found if not re.fullmatch(_HARMLESS_VALUE, secret))
+
+
 def remember(secrets: Iterable[str]) -> None:
     """Mask these values from now on, in this whole process."""
     known = _Environment.spellings
@@ -98,20 +101,16 @@ def _look_at_environment() -> None:
     variables = getattr(os.environ, "_data", os.environ)  # comparing this dict is 100 times as fast as decoding it
     if variables != _Environment.variables:
         variables = dict(variables)
-        found = (_secrets_of(os.fsdecode(name), os.fsdecode(value).strip()) for name, value in variables.items())
-        remember(secret for each in found for secret in each if not re.fullmatch(_HARMLESS_VALUE, secret))
+        remember(secrets_among((os.fsdecode(name), os.fsdecode(value)) for name, value in variables.items()))
         _Environment.variables = variables
 
 
 def _secrets_of(name: str, value: str) -> Iterator[str]:
-    """Yield the secrets in a variable. A name such as MAPS_KEY counts only if the value looks random."""
-    yield from (
-        match[3] for match in _in_context().finditer(value) if re.search(_RANDOM, match[3]) or "://" in match[1]
-    )
-    if re.search(_NAME_OF_OTHER_THING, name):
-        return
-    is_secret = is_secret_name(name) or (re.search(_TELLING_NAME, name) and re.search(_RANDOM, value))
-    if is_secret and not os.path.exists(value):  # noqa: PTH110 - that of Path raises for long texts
+    """Yield the secrets in a variable."""
+    for match in _in_context().finditer(value):
+        if re.search(LOOKS_RANDOM, match[3]) or "://" in match[1]:
+            yield match[3]
+    if is_named_secret(name, value) and not os.path.exists(value):  # noqa: PTH110 - that of Path raises for long texts
         yield value.rstrip("/").rpartition("/")[2] if "://" in value else value  # a webhook ends with its key
 
 

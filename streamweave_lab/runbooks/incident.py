@@ -27,10 +27,11 @@ from streamweave_lab.config.secrets import MASK
 from streamweave_lab.errors import StreamweaveError, UnreachableError
 from streamweave_lab.http.client import client
 from streamweave_lab.http.client.remote_run import RemoteRun, attach, read_status
+from streamweave_lab.masking.undeclared_secrets import NAME
 from streamweave_lab.runbooks.waiting import WAIT_SECONDS, wait_until
 from streamweave_lab.status.document import Status
 
-_PASSWORD = re.compile(r"(://[^\s/:@]*:)\S*(?=@)|((?:password|token)=)[^\s&]+", re.IGNORECASE)
+_PASSWORD = re.compile(rf"(://[^\s/:@]*:)\S*(?=@)|((?x:{NAME})=)[^\s&]+", re.IGNORECASE)
 """Matches the secret in `://user:secret@` or `password=secret`. Group 1 or 2 is the text before it."""
 
 

@@ -206,7 +206,7 @@ FIRST_NAMES: Final = {
     "operators.keyed:Reduce": "streamweave_lab.operators.reduce:Reduce",
     "operators.keyed_state:KeyedStep": "streamweave_lab.operators.keyed.keyed_step:KeyedStep",
     "operators.keyed_state:Timer": "streamweave_lab.operators.keyed.keyed_step:Timer",
-    "operators.looking.facts:Withheld": "streamweave_lab.operators.contents.facts:Withheld",
+    "operators.looking.facts:Withheld": "streamweave_lab.graph.items.redaction:Withheld",
     "operators.merge:Merge": "streamweave_lab.operators.combining.merge:Merge",
     "operators.merge:Zip": "streamweave_lab.operators.combining.merge:Zip",
     "operators.ordering:NotANumberError": "streamweave_lab.graph.values.ordering:NotANumberError",

@@ -24,7 +24,7 @@ from typing import Any, NamedTuple, TypedDict
 from msgspec import convert
 
 from streamweave_lab.graph.facts import facts_of
-from streamweave_lab.graph.items.redaction import redact_error, redact_row, show_item
+from streamweave_lab.graph.items.redaction import redact_error, redact_item, show_item
 from streamweave_lab.operators.contents.facts import Shown
 from streamweave_lab.operators.contents.slices import slices_of
 from streamweave_lab.operators.contents.state_views import StateView, count_rows, rows_of
@@ -253,10 +253,7 @@ def reader_of(node: Any, origin: Origin) -> Callable[[Entry], Values]:
             values = values_of(item)
         else:
             key = None  # it was computed from the unredacted item, so it is not shown
-            values = {
-                name: redact_error(redact, value) if isinstance(value, BaseException) else value
-                for name, value in values_of(redact_row(redact, port, item)).items()
-            }
+            values = values_of(redact_item(redact, port, item))
         if rank is not None:
             values = {"rank": rank, **values}
         return values if key is None else {"key": key, **values}

@@ -2,7 +2,9 @@
 
 import pytest
 
-from streamweave_lab.masking.undeclared_secrets import holds_secret, is_secret_name
+from streamweave_lab.config.secrets import MASK, Secrets
+from streamweave_lab.engine.questions.settings import setting_text
+from streamweave_lab.masking.undeclared_secrets import holds_secret, is_secret_name, may_be_secret
 
 RANDOM = "a1B2c3D4e5F6g7H8i9J0k1L2"
 
@@ -57,3 +59,27 @@ def test_a_secret_in_a_text_is_found(text):
 )
 def test_an_ordinary_text_or_a_placeholder_is_no_secret(text):
     assert not holds_secret(text)
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "is_masked"),
+    [
+        *((name, "abc", True) for name in ("db_pass", "signing_key", "pw", "password_hash", "auth", "api_keys")),
+        *((name, "abc", False) for name in ("key", "passengers", "user_passes", "sort_key", "author_id", "tokenizer")),
+        ("sort_key", "customer2024", False),
+        ("maps_key", "a1b2c3d4e5f6g7h8i9j0k", True),
+        ("request_id", "a1b2c3d4e5f6g7h8i9j0k", False),
+        ("max_tokens", 100, False),
+        ("tokens", {"the": 3}, False),
+        ("tokens", {"ann": "abc"}, True),
+        ("token", 123456, True),
+        ("secret_number", 123456, True),
+    ],
+)
+def test_views_mask_the_names_that_a_bundle_refuses_and_no_ordinary_ones(name, value, is_masked):
+    assert may_be_secret(name, value) == is_masked
+
+
+@pytest.mark.parametrize("text", ["https://hooks.invalid/T0/a1b2c3d4e5f6g7h8i9j0k", "-----BEGIN RSA PRIVATE KEY-----"])
+def test_views_mask_the_texts_that_a_bundle_refuses(text):
+    assert setting_text("target", text, Secrets(), depth=1) == MASK

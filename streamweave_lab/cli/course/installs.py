@@ -24,7 +24,7 @@ def without_installs(cell: str) -> str:
 
     if not re.search(r"install\b", cell):
         return cell
-    transformer = TransformerManager()
+    transformer = TransformerManager()  # type: ignore[no-untyped-call]  # IPython has not annotated it
     try:
         is_valid = transformer.check_complete(f"{cell}\n\n")[0] == "complete"
         python = transformer.transform_cell(cell if is_valid else _WITHOUT_PERCENT.sub(r"\1%", cell))

@@ -18,15 +18,16 @@ from uuid import UUID
 from streamweave_lab.engine.breakpoints.comparison import Comparison, When, as_data
 from streamweave_lab.engine.questions.data.flat_rows import LONG_NUMBER, is_record, members_of
 from streamweave_lab.errors import user_failure
-from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.batch import ErrorText, Failure
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.fields import names_in, nearest_names, similar_names
 from streamweave_lab.graph.fields.on_rows import condition_of
-from streamweave_lab.graph.items.redaction import is_secret_name, redact_row, show_item
+from streamweave_lab.graph.items.redaction import redact_item, show_item
 from streamweave_lab.graph.on_columns import InColumns, NeedsRows
 from streamweave_lab.graph.values.kinds import number_in
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.graph.values.node_warnings import CURRENT_RUN
+from streamweave_lab.masking.undeclared_secrets import may_be_secret
 from streamweave_lab.showing import cut_to, show, show_text
 
 if TYPE_CHECKING:
@@ -128,7 +129,7 @@ class Search:
     def _use_comparison(self, when: Comparison) -> str:
         test, field = self._compile(when.expression()), when.field
         self._test = lambda item: test({field: self._shown_field(self._redacted(item), field)})
-        self._may_hide_numbers = self._texts.secrets.any or is_secret_name(field)
+        self._may_hide_numbers = self._texts.secrets.any or may_be_secret(field)
         probes_text = when.op == "contains" or (isinstance(when.value, str) and when.op != "==")
         if self._redacts or self._may_hide_numbers or probes_text:  # columns have the real values
             self._on_columns = None
@@ -171,7 +172,7 @@ class Search:
     def _redacted(self, item: Any) -> Any:
         if not self._redacts:
             return item
-        shown = redact_row(self._texts.redact, self._port, item)
+        shown = redact_item(self._texts.redact, self._port, item)
         return shown if self._texts.may_split(shown) or isinstance(shown, _PLAIN) else show_text(shown)
 
     def _shown_field(self, item: Any, path: str) -> Any:
@@ -196,6 +197,8 @@ class Search:
             return value
         if isinstance(value, BaseException):
             return self._texts.error(value)
+        if isinstance(value, ErrorText):
+            value = str(value)
         if isinstance(value, Enum | UUID):
             value = getattr(value, "value", str(value))
         if not isinstance(value, _PLAIN) or (isinstance(value, str) and type(value) is not str):

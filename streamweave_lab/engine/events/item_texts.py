@@ -14,14 +14,23 @@ from pydantic import BaseModel
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events.item_cells import LONGEST_CELL, ItemCell, cells_of
 from streamweave_lab.graph.batch import Failure
-from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_row, redact_traceback, show_item
-from streamweave_lab.operators.contents.facts import NOT_SHOWN, Shown
+from streamweave_lab.graph.items.redaction import (
+    NOT_SHOWN,
+    Redact,
+    redact_error,
+    redact_item,
+    redact_traceback,
+    show_item,
+)
+from streamweave_lab.operators.contents.facts import Shown
 from streamweave_lab.operators.contents.key_texts import key_text
 from streamweave_lab.showing import LONGEST, cut_to, printable_line, show_briefly, show_text
 from streamweave_lab.tracebacks.own_line import end_of
 
 LONGEST_SECRET = 4000
 """A text is first made this many characters too long: a secret that is cut in half could not be found and masked."""
+_SEARCHED_CHARACTERS = 100_000
+"""How many characters of an item are searched for secrets. A longer item is cut there."""
 _MAX_ERROR_CHARACTERS = 300
 _MAX_TRACEBACK_CHARACTERS = 4000
 _PLAIN_STR_METHODS: tuple[object, ...] = (object.__str__, BaseModel.__str__)
@@ -38,6 +47,16 @@ class ItemTexts:
     def item(self, port: str, item: Any, limit: int = LONGEST) -> str:
         """Return at most `limit` characters about an item at a port."""
         return self._text(self._redacted(port, item), limit)
+
+    def value(self, port: str, item: Any) -> Any:
+        """Return what `redact` makes of an item, for a program. If that has a secret, it becomes a masked text."""
+        if self.redact is show_item:  # the default, which shows each item as text
+            return self.item(port, item)
+        shown = redact_item(self.redact, port, item)
+        text = show_text(shown, _SEARCHED_CHARACTERS)
+        masked_text = self.secrets.hide(text)
+        is_free_of_secrets = masked_text == text and (len(text) < _SEARCHED_CHARACTERS or not self.secrets.any)
+        return shown if is_free_of_secrets else masked_text
 
     def row(self, port: str, item: Any, limit: int) -> tuple[str, tuple[ItemCell, ...]]:
         """Return the same text as `item`, and the fields of the item for a table."""
@@ -67,11 +86,10 @@ class ItemTexts:
     def _redacted(self, port: str, item: Any) -> Any:
         if self.redact is show_item:
             return item
-        shown = redact_row(self.redact, port, item)
+        shown = redact_item(self.redact, port, item)
         if type(shown) is not Failure:
             return shown
-        # The error may quote what was hidden in the item.
-        return f"{self._text(shown.item, LONGEST)}, refused by {shown.node} with {self.error(shown.error)}"
+        return f"{self._text(shown.item, LONGEST)}, refused by {shown.node} with {show_text(shown.error)}"
 
     def _text(self, shown: Any, limit: int) -> str:
         draft_limit = limit + LONGEST_SECRET if self.secrets.any else limit  # `any`: there are secrets

@@ -25,10 +25,10 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.extras import optional
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.items.redaction import TELLING_WORDS
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import ClosedPath
 from streamweave_lab.installation import PACKAGE
+from streamweave_lab.masking.undeclared_secrets import TELLING_WORDS
 from streamweave_lab.tracebacks.debugger import running_shell
 
 if TYPE_CHECKING:

@@ -29,7 +29,7 @@ from streamweave_lab.engine.questions.budget import Budget
 from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners, outputs_by_port, why_no_port
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.items.redaction import show_item
+from streamweave_lab.graph.items.redaction import redact_item, show_item
 from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
@@ -247,13 +247,13 @@ class Reader(_LatestItems):
         is_redacted = redact is not show_item  # the user has replaced the default
         all_indexes = range(len(items))
         try:
-            shown = [redact(self.peek.port, item) for item in items] if is_redacted else items
+            shown = [redact_item(redact, self.peek.port, item) for item in items] if is_redacted else items
             # A quick estimate: the lengths of the items, and of the objects directly inside them.
             size = sum(map(length_hint, shown)) + sum(map(length_hint, get_referents(*shown)))
             if size > _MAX_REPR_SIZE:
                 return all_indexes
             texts = list(map(str if is_redacted else repr, shown))
-        except user_failure():  # whatever the user's `redact` or `__repr__` raises
+        except user_failure():  # whatever the user's `__repr__` raises
             return all_indexes
         joined = "\n".join(texts)
         if self._may_match_time and _TIME_IN_REPR.search(joined):

@@ -35,9 +35,9 @@ from streamweave_lab.graph.code.find_source import defaults_in
 from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.fields.picking import expression_of, names_of
 from streamweave_lab.graph.fields.settings import settings_of as declared_settings
-from streamweave_lab.graph.items.redaction import TELLING_WORDS, is_secret_name, show_item
+from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.graph.node import Node
-from streamweave_lab.masking import undeclared_secrets
+from streamweave_lab.masking.undeclared_secrets import TELLING_WORDS, holds_secret, may_be_secret
 from streamweave_lab.operators.function_base import FunctionNode
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.showing import LONGEST, cut_to, show
@@ -171,10 +171,11 @@ def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
     Of an unknown object only the class is shown, because its `repr` may have a password.
     """
     class_name = type(value).__name__
-    if isinstance(value, SecretStr | SecretBytes) or is_secret_name(name):
+    if isinstance(value, SecretStr | SecretBytes) or may_be_secret(name, value):
         return MASK
     if isinstance(value, str | PurePath) and name != _DATA_ARGUMENT and len(str(value)) <= _MAX_TEXT_LENGTH:
-        return show(_without_passwords(secrets.hide(str(value))))
+        text = _without_passwords(secrets.hide(str(value)))
+        return MASK if holds_secret(text) else show(text)  # such as a private key, or the address of a webhook
     if value is None or isinstance(value, Number | range | date | timedelta | Enum):
         return secrets.hide(show(value))
     if isinstance(value, Fold):  # an aggregate such as sw.mean("temp"), or several of them
@@ -182,7 +183,7 @@ def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
         return setting_text(name, value.parts, secrets, depth) if value.parts else f"sw.{value.name or 'Fold'}{of}"
     if (expression := expression_of(value)) is not None:  # such as sw.col("temp") > 30
         # Its constants may be secrets, or values of items. If `names_of` finds that it only picks fields, it has none.
-        may_show_constants = depth > 0 and not any(map(is_secret_name, expression.fields))
+        may_show_constants = depth > 0 and not any(map(may_be_secret, expression.fields))
         if may_show_constants or names_of(value):
             return _without_passwords(secrets.hide(repr(expression)))
         settings = (f"the setting {each.name}" for each in expression._settings)
@@ -275,8 +276,7 @@ def _spans_in(node: Any) -> Iterable[tuple[Any, Any]]:
 
 
 def _names_a_secret(line: str) -> bool:
-    words = re.findall(r"[\w-]+", line)
-    return is_secret_name(line) or "bearer" in line.lower() or any(map(undeclared_secrets.is_secret_name, words))
+    return bool(re.search(f"{TELLING_WORDS}|bearer", line, re.IGNORECASE))
 
 
 # --- The fields of the configuration that a node uses ---

@@ -21,7 +21,7 @@ from streamweave_lab.engine.core.runners.calls.runner import CallRunner
 from streamweave_lab.engine.core.snapshots.own_state import own_state_of
 from streamweave_lab.engine.core.watchers.state_size import state_bytes_of
 from streamweave_lab.engine.questions.settings import setting_text
-from streamweave_lab.graph.items.redaction import is_secret_name
+from streamweave_lab.masking.undeclared_secrets import may_be_secret
 from streamweave_lab.operators.contents.facts import Due, Held, Items, Shown
 from streamweave_lab.operators.contents.key_texts import key_text, meanings_of
 from streamweave_lab.operators.contents.state_views import NamedView, WithStateViews, state_views_of
@@ -66,7 +66,7 @@ class StateReader:
         own_dicts = {
             attribute: value
             for attribute, value in self._attributes.items()
-            if isinstance(value, dict) and not is_secret_name(attribute)
+            if isinstance(value, dict) and not may_be_secret(attribute, value)
         }
         self._has_keys = self._keyed_node is not None or bool(own_dicts)
         self._state_views = [NamedView(own_dicts)] if self._keyed_node is None else [*state_views_of(self._keyed_node)]

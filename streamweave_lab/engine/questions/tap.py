@@ -12,16 +12,11 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
-from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners, outputs_by_port
 from streamweave_lab.graph.batch import Batch, plain_times
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.items.redaction import redact_item, show_item
-from streamweave_lab.showing import did_you_mean, show_text
-
-_SEARCHED_CHARACTERS = 100_000
-"""How many characters of an item are searched for secrets. A longer item is cut there."""
+from streamweave_lab.showing import did_you_mean
 
 
 @dataclass(frozen=True)
@@ -62,17 +57,7 @@ class _Tap:
         self.has_enough: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Done when one port has `n` items; with `waits_for_all`, when all have."""
         self._waits_for_all = waits_for_all
-        self._texts = ItemTexts(run.graph.redact, run.secrets)
-
-    def redacted(self, port: str, item: Any) -> Any:
-        """Return an item as the graph shows it. One that contains a secret becomes text with the secret masked."""
-        if self._texts.redact is show_item:  # the default, which shows each item as text
-            return self._texts.item(port, item)
-        shown, secrets = redact_item(self._texts.redact, port, item), self._texts.secrets
-        text = show_text(shown, _SEARCHED_CHARACTERS)
-        masked_text = secrets.hide(text)
-        is_free_of_secrets = masked_text == text and (len(text) < _SEARCHED_CHARACTERS or not secrets.any)
-        return shown if is_free_of_secrets else masked_text
+        self.texts = run.events.texts
 
     def note_filled(self, port: str) -> None:
         """Note that a port has all its items."""
@@ -103,7 +88,7 @@ class _PortSampler(PortListener):
         first_index = -self._passed % tap.every  # of the next item to keep; the count goes on from the last batch
         indexes = range(first_index, len(batch), tap.every)[:still_wanted]
         for index, item in zip(indexes, batch.items[indexes.start : indexes.stop : tap.every], strict=False):
-            self._items.append(tap.redacted(self._port, item))
+            self._items.append(tap.texts.value(self._port, item))
             self._times.append(batch.times[index] if batch.times else None)
             if len(self._items) == tap.n:
                 self._passed += index + 1

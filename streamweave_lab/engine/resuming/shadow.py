@@ -18,10 +18,12 @@ from typing import Any, cast
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.model import Config
+from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.core.interfaces import NO_ITEM, Fact, ItemsRefused, NodeSnapshot, RunFailed
 from streamweave_lab.engine.core.opening import open_nodes
 from streamweave_lab.engine.core.snapshots.first_values import throwaway_copy
 from streamweave_lab.engine.core.turns import Core
+from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.starting.virtual_time import VirtualHost
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
@@ -30,7 +32,6 @@ from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.source import END, AsyncSource, Poll, Source, Wait
 from streamweave_lab.grouping import totals
 from streamweave_lab.operators.values.originals import copy_for_trial
-from streamweave_lab.showing import show_text
 
 _BATCH_ITEMS = 256
 _MAX_EMPTY_POLLS = 100
@@ -92,17 +93,19 @@ def run_shadow(graph: Graph, snapshots: Mapping[str, NodeSnapshot], items: int, 
     except user_failure() as error:
         facts.append(RunFailed(core.opening or "?", error))  # `opening` names the node that was being opened
     core.halt()
-    return _summarize(graph, core, facts, not_run)
+    texts = ItemTexts(graph.redact, Secrets())
+    texts.secrets.learn(config, graph)
+    return _summarize(graph, core, facts, not_run, texts)
 
 
-def _summarize(graph: Graph, core: Core, facts: list[Fact], not_run: dict[str, str]) -> Shadow:
+def _summarize(graph: Graph, core: Core, facts: list[Fact], not_run: dict[str, str], texts: ItemTexts) -> Shadow:
     refused = totals((fact.failure.node, fact.count) for fact in facts if isinstance(fact, ItemsRefused))
     failure = next((fact for fact in facts if isinstance(fact, RunFailed)), None)
     sinks = {node.name: core.by_name[node.name].node for node in graph if isinstance(node, Sink)}
     first_items = {}
     for name, sink in sinks.items():
         shown = vars(sink).get("shown", ())  # it is missing if the run failed before the stand-in was opened
-        first_items[name] = tuple(graph.shown(f"{name}.{port}", item) for port, item in shown)
+        first_items[name] = tuple(texts.value(f"{name}.{port}", item) for port, item in shown)
     return Shadow(
         came_in={runner.node.name: vars(runner.node).get("brought", 0) for runner in core.sources},
         would_come_out={name: cast(_StandIn, sink).counted for name, sink in sinks.items()},
@@ -110,14 +113,14 @@ def _summarize(graph: Graph, core: Core, facts: list[Fact], not_run: dict[str, s
         refused=refused,
         late={runner.node.name: runner.late_items for runner in core.runners if runner.late_items},
         not_run=not_run,
-        failed=None if failure is None else _describe_failure(graph, failure),
+        failed=None if failure is None else _describe_failure(texts, failure),
         replaced=tuple(sinks),
     )
 
 
-def _describe_failure(graph: Graph, failed: RunFailed) -> str:
-    on_item = "" if failed.item is NO_ITEM else f" on {show_text(graph.shown(failed.node, failed.item))}"
-    return f"{failed.node}: {graph.error_shown(failed.error)}{on_item}"
+def _describe_failure(texts: ItemTexts, failed: RunFailed) -> str:
+    on_item = "" if failed.item is NO_ITEM else f" on {texts.item(failed.node, failed.item)}"
+    return f"{failed.node}: {texts.error(failed.error)}{on_item}"
 
 
 def _reason_to_leave_out(node: Node, snapshot: NodeSnapshot | None) -> str:

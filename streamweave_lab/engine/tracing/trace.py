@@ -12,7 +12,7 @@ from streamweave_lab.engine.tracing.answers import ItemWay, ResultOrigin, Source
 from streamweave_lab.engine.tracing.finding import Finder
 from streamweave_lab.engine.tracing.steps import Recording, Step
 from streamweave_lab.extras import if_installed, needing
-from streamweave_lab.graph.items.redaction import redact_item, show_item
+from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.grouping import grouped
 from streamweave_lab.masking.hiding import MASK
 from streamweave_lab.showing import DATES_BEGIN, how_many, some_of
@@ -173,7 +173,7 @@ class Trace:
         texts = self._recording.texts
         if texts.secrets.any or MASK in self._recording.shown(step):
             return self._recording.shown(step)
-        return step.item if texts.redact is show_item else redact_item(texts.redact, step.place, step.item)
+        return step.item if texts.redact is show_item else texts.value(step.place, step.item)
 
     def _number(self, what: str, wanted: Any, n: Any) -> int:
         """Return the number of the "item" or "result" that the arguments of `follow` or `why` mean."""

@@ -13,6 +13,7 @@ Fingerprints are stored in checkpoints. So the order and nesting of a descriptio
 
 from __future__ import annotations
 
+import re
 from functools import cached_property, partial, partialmethod
 from inspect import getattr_static, isroutine
 from operator import attrgetter, itemgetter, methodcaller
@@ -24,7 +25,6 @@ from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.code.values import plain_text
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.picking import expression_of
-from streamweave_lab.graph.items.redaction import is_secret_name
 from streamweave_lab.graph.node import Node
 
 _MAX_ELEMENTS = 100
@@ -33,6 +33,11 @@ _MAX_DEPTH = 8
 """How many levels of nesting are unpacked. The parameter `depth` counts down from here."""
 _PLACEHOLDER = "defined"
 """Stands in a description for a function or class that was appended to `held_code`."""
+_UNHASHED_NAMES = re.compile(
+    r"passw|passphrase|pwd|secret|token|credential|auth(?!or\b)|cookie|(?:api|access|account|private)[-_]?key",
+    re.IGNORECASE,
+)
+"""Never change this list, also if `masking` learns a name: stored state would be refused as that of other code."""
 
 
 def describe_code(value: Any, held_code: list[Any], depth: int = _MAX_DEPTH) -> object:
@@ -71,7 +76,7 @@ def text_unless_secret(name: str, value: object) -> str | None:
 
     A short secret could be guessed from its digest, and changing a secret does not change the code.
     """
-    return None if type(value) in (str, bytes) and is_secret_name(name) else plain_text(value)
+    return None if type(value) in (str, bytes) and _UNHASHED_NAMES.search(name) else plain_text(value)
 
 
 def wrapped_function(value: Any) -> object:

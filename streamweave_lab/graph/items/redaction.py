@@ -1,7 +1,10 @@
 """Decide what may be shown of an item, and of an error that may quote it, outside the graph.
 
-Items appear in logs, in the console and over HTTP. A user with confidential data gives `Graph(redact=…)` a function
-that says what may be seen. The default is `show_item`, so `redact is show_item` means that nothing is confidential.
+A user with confidential data gives `Graph(redact=…)` a function that says what may be seen. The default is
+`show_item`, so `redact is show_item` means that nothing is confidential. No view calls the user's function itself: all
+call `redact_item`, `redact_withheld` and `redact_error`, and then mask secrets in the text that they write.
+
+SECURITY.md has the rules as users read them.
 """
 
 from __future__ import annotations
@@ -9,7 +12,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable
-from dataclasses import replace
+from errno import errorcode
 from typing import Any
 
 from streamweave_lab.errors import (
@@ -26,7 +29,6 @@ from streamweave_lab.errors import (
     WorkerLostError,
     user_failure,
 )
-from streamweave_lab.graph.batch import Failure
 from streamweave_lab.masking.hiding import hide_undeclared
 from streamweave_lab.showing import Advice, error_chain, show_briefly, show_error, show_frames, show_traceback
 
@@ -48,16 +50,40 @@ QUOTE_NO_ITEM = (
 )
 """Errors of this package whose text never quotes an item."""
 
-TELLING_WORDS = (
-    r"passw|passphrase|pwd|secret|token|credential|auth(?!or\b)|cookie|(?:api|access|account|private)[-_]?key"
-)
-"""A regular expression for the words that suggest a secret in the name of a variable or setting."""
-_SECRET_NAME = re.compile(TELLING_WORDS, re.IGNORECASE)
+
+class Remark(str):
+    """A note such as `<not shown>` that stands in the place of a value. Its `repr` has no quotes."""
+
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        return str.__str__(self)
 
 
-def is_secret_name(name: str) -> bool:
-    """Return whether a value of this name is probably a secret."""
-    return bool(_SECRET_NAME.search(name))
+NOT_SHOWN = Remark("<not shown>")
+
+
+class Withheld:
+    """A key or a value of a node's state, as the graph's `redact` gets it. It is shown only if `redact` reveals it.
+
+        def redact(port, item):
+            if isinstance(item, sw.Withheld):
+                return item.reveal() if port in ("totals.key", "totals.value") else item
+            return {**item, "email": "…"}
+
+    Keys and values are wrapped because they are not items. A `redact` that passes on whatever it does not know would
+    otherwise show them. The `key` of a window's result or a Ranking comes in the same way, under the name of the node
+    at whose port it is seen.
+    """
+
+    __slots__ = ("reveal",)
+
+    def __init__(self, value: Any) -> None:
+        self.reveal = lambda: value
+        """Returns the key or the value."""
+
+    def __repr__(self) -> str:
+        return str(NOT_SHOWN)
 
 
 def show_item(_port: str, item: Any) -> str:
@@ -66,27 +92,22 @@ def show_item(_port: str, item: Any) -> str:
 
 
 def redact_item(redact: Redact, port: str, item: Any) -> Any:
-    """Return what `redact` makes of an item. If it raises an exception, return only a note about that."""
+    """Return what may be shown of an item. Every view calls this. It never raises, and never changes the item."""
+    from streamweave_lab.graph.items.redacting_parts import Redaction  # it imports msgspec
+
     try:
-        return redact(port, item)
-    except user_failure() as error:
-        return f"<not shown: the graph's redact raised {type(error).__name__}>"
+        return show_item(port, item) if redact is show_item else Redaction(redact, port).of(item)
+    except user_failure() as error:  # such as an item that is nested too deeply
+        return f"<not shown: reading the item raised {type(error).__name__}>"
 
 
-def redact_row(redact: Redact, port: str, item: Any) -> Any:
-    """Return what `redact` makes of a table's row. The caller must pass any error in it through `redact_error`.
-
-    Most functions are written for rows, and pass a `Failure` on as it is, or raise. Such a function then gets the
-    refused item itself.
-    """
-    if type(item) is not Failure:
-        return redact_item(redact, port, item)
+def redact_withheld(redact: Redact, port: str, value: Any) -> Any:
+    """Return a key or a value of a node's state if `redact` reveals it, and else NOT_SHOWN."""
     try:
-        if (shown := redact(port, item)) is not item:
-            return shown
-    except user_failure():
-        item = replace(item, time=None)  # it comes from the item, and nothing has allowed it
-    return replace(item, item=redact_row(redact, port, item.item))
+        shown = redact(port, Withheld(value))
+    except user_failure():  # most `redact` functions expect an item, and fail on a Withheld
+        return NOT_SHOWN
+    return NOT_SHOWN if isinstance(shown, Withheld) else shown
 
 
 def redact_error(redact: Redact, error: BaseException) -> str:
@@ -101,7 +122,7 @@ def redact_error(redact: Redact, error: BaseException) -> str:
     if isinstance(error, Advice):
         return without_quotes(show_error(error))
     text = "<not shown: the graph redacts>"
-    if isinstance(error, OSError) and error.errno is not None:
+    if isinstance(error, OSError) and type(error.errno) is int and error.errno in errorcode:  # it may be any value
         text = repr(os.strerror(error.errno))
     return f"{type(error).__name__}({text})"
 

@@ -15,23 +15,11 @@ from itertools import islice
 from math import isfinite
 from typing import Any, Literal, NamedTuple
 
-from streamweave_lab.errors import user_failure
-from streamweave_lab.graph.items.redaction import Redact, redact_item, show_item
+from streamweave_lab.graph.items.redaction import Redact, redact_item, redact_withheld, show_item
+from streamweave_lab.graph.items.redaction import Withheld as Withheld
 
 MOST_ITEMS = 21
 """How many items of a list are read. 20 are displayed, and one more tells that the list goes on."""
-
-
-class Remark(str):
-    """A note such as `<not shown>` that stands in the place of a value. Its `repr` has no quotes."""
-
-    __slots__ = ()
-
-    def __repr__(self) -> str:
-        return str.__str__(self)
-
-
-NOT_SHOWN = Remark("<not shown>")
 
 
 class Held(NamedTuple):
@@ -85,28 +73,6 @@ class Fact(NamedTuple):
     value: Any
 
 
-class Withheld:
-    """A key or a value of a node's state, as the graph's `redact` gets it. It is shown only if `redact` reveals it.
-
-        def redact(port, item):
-            if isinstance(item, sw.Withheld):
-                return item.reveal() if port in ("totals.key", "totals.value") else item
-            return {**item, "email": "…"}
-
-    Keys and values are wrapped because they are not items. A `redact` that passes on whatever it does not know would
-    otherwise show them.
-    """
-
-    __slots__ = ("reveal",)
-
-    def __init__(self, value: Any) -> None:
-        self.reveal = lambda: value
-        """Returns the key or the value."""
-
-    def __repr__(self) -> str:
-        return str(NOT_SHOWN)
-
-
 class Shown:
     """Applies the graph's `redact` to the keys and values of one node.
 
@@ -147,10 +113,4 @@ class Shown:
 
     def _unless_withheld(self, role: str, value: Any) -> Any:
         """Offer a key or value to `redact` as a Withheld, and return its answer. `role` is "key" or "value"."""
-        if self.is_open:
-            return value
-        try:
-            shown = self.redact(f"{self._node_name}.{role}", Withheld(value))
-        except user_failure():  # most `redact` functions expect an item, and fail on a Withheld
-            return NOT_SHOWN
-        return NOT_SHOWN if isinstance(shown, Withheld) else shown
+        return value if self.is_open else redact_withheld(self.redact, f"{self._node_name}.{role}", value)

@@ -22,7 +22,7 @@ from typing import Any
 from uuid import UUID
 
 from streamweave_lab.graph.items.plain_values import nanoseconds_of
-from streamweave_lab.operators.contents.facts import Remark
+from streamweave_lab.graph.items.redaction import Remark
 from streamweave_lab.showing import show, show_text
 
 LONGEST_KEY = 2000

@@ -11,7 +11,8 @@ from copy import deepcopy
 from types import CoroutineType
 from typing import Any
 
-from streamweave_lab.operators.contents.facts import Held, Remark
+from streamweave_lab.graph.items.redaction import Remark
+from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.sizes import size_of
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.showing import show_text

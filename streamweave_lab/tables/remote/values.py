@@ -29,7 +29,7 @@ from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_cell_value
-from streamweave_lab.graph.items.redaction import redact_error, redact_row, show_item
+from streamweave_lab.graph.items.redaction import redact_error, redact_item, show_item
 from streamweave_lab.operators.top_k import Ranking
 from streamweave_lab.operators.values.dataframes import Table, columns_of, shows_state_views
 from streamweave_lab.operators.values.tabular import Origin
@@ -89,7 +89,7 @@ def encoded(node: Any, origin: Origin) -> list[bytes]:
 
 
 def _redacted(origin: Origin, port: str, item: Any) -> Any:
-    return _without_hidden_fields(item if origin.redact is show_item else redact_row(origin.redact, port, item))
+    return _without_hidden_fields(item if origin.redact is show_item else redact_item(origin.redact, port, item))
 
 
 def _without_hidden_fields(item: Any) -> Any:

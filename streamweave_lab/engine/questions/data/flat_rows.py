@@ -26,7 +26,7 @@ from streamweave_lab.engine.events.item_texts import LONGEST_SECRET, ItemTexts
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.items.item_fields import fields_of
-from streamweave_lab.graph.items.redaction import redact_row, show_item
+from streamweave_lab.graph.items.redaction import redact_item, show_item
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.masking.hiding import MASK
 from streamweave_lab.showing import cut_to, how_many, instant, printable_line, show_briefly, show_text
@@ -128,7 +128,7 @@ class Flattener:
     def _row(self, item: Any) -> FlatRow:
         texts = self._texts
         if texts.redact is not show_item:
-            item = redact_row(texts.redact, self._port, item)
+            item = redact_item(texts.redact, self._port, item)
             if not (texts.may_split(item) or is_number(item)):
                 item = show_text(item, _READ_CHARACTERS)
         if not is_record(item):

@@ -16,7 +16,8 @@ from collections.abc import Callable, Iterable, Iterator
 from math import inf
 from typing import Any
 
-from streamweave_lab.operators.contents.facts import Held, Remark
+from streamweave_lab.graph.items.redaction import Remark
+from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.slices import Pairs
 from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.values.copies import at_once
