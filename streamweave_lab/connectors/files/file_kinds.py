@@ -47,7 +47,7 @@ def reader_hint(text: str, own_source: str) -> str:
 def wrong_format(name: object, head: bytes, wanted: str, own_source: str) -> Exception:
     """Return the error for a file that begins with `head` and is not `wanted`, such as "a Parquet file"."""
     if not head:
-        return CutOffError(f"{name} is empty, so it is not {wanted}")
+        return CutOffError(f"{name} is empty, so it is not {wanted}; wait until it is written, or export it again")
     hint = reader_hint(head.decode("utf-8", "replace"), own_source)
     problem = (
         binary_format(head) or f"is not {wanted}{hint or '; check how it begins, or save it again in that format'}"

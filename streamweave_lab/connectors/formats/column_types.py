@@ -482,11 +482,9 @@ class RowTypes:
         # A word among guessed dates would not be helped by `date_format=`.
         if column.is_guessed and isinstance(error, cell_values.DateFormatError) and not any(map(str.isdigit, cell)):
             error = ValueError("is not a date")
-        if column.is_guessed and not isinstance(error, cell_values.OptionError):
-            hint = (
-                f"; correct the cell, or give missing=[{cell.strip()[:80]!r}] if it stands for no value, "
-                f"or types={{{name!r}: str}} if the column is text"
-            )
+        if (column.is_guessed or column.is_optional) and not isinstance(error, cell_values.OptionError):
+            as_text = f", or types={{{name!r}: str}} if the column is text" if column.is_guessed else ""
+            hint = f"; correct the cell, or give missing=[{cell.strip()[:80]!r}] if it stands for no value{as_text}"
         elif column.is_guessed and isinstance(error, cell_values.DateFormatError) and self._spelling.date_format:
             hint = f"; if the given format is for another column, keep this one as text with types={{{name!r}: str}}"
         return f"column {name!r}: {cell[:80]!r} {error}{hint}"

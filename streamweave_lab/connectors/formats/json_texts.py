@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from decimal import Decimal
+from itertools import islice
 from typing import Any
 
 from streamweave_lab.connectors.formats import cell_values
@@ -19,6 +20,11 @@ from streamweave_lab.connectors.formats.json_dates import DATE_KINDS, JSONDates
 from streamweave_lab.connectors.formats.record_types import Field, fields_of, is_model
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.uses import FieldUses, GivesTexts, Use
+
+_SAMPLED = 100
+"""How many objects show which fields have numbers."""
+_STAND_INS = {int: "1", float: "1e-1"}
+"""Texts for numbers without quotes. They show no decimal mark, because those prove nothing about the quoted ones."""
 
 
 class GivesJSON(GivesTexts):
@@ -76,7 +82,7 @@ class JSONTexts:
     def learn(self, objects: Iterable[dict[str, Any]], findings: Findings) -> None:
         """Find in the first objects of a file which fields have numbers."""
         names = [*self._declared, *self._used]
-        sample = list(objects) if names else []
+        sample = list(islice(objects, _SAMPLED if names else 0))
         texts = {name: self._texts_in(sample, name) for name in names}
         kinds = {name: guess_among_strays(texts[name], self._spelling, self._uses.of(name)) for name in self._used}
         numeric = {name for name in kinds if self._has_numbers(name, kinds, sample)}
@@ -100,7 +106,8 @@ class JSONTexts:
 
     def _texts_in(self, sample: list[dict[str, Any]], name: str) -> Counter[str]:
         """Return how often a field has each text or number, apart from the words for a missing value."""
-        cells = (str(cell).strip() for each in sample if type(cell := each.get(name)) in (str, int, float))
+        values = (each.get(name) for each in sample)
+        cells = (each.strip() if type(each) is str else _STAND_INS.get(type(each), "") for each in values)
         absent = self._spelling.absent
         return Counter(cell for cell in cells if cell not in absent)
 

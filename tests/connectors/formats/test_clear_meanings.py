@@ -182,6 +182,11 @@ def test_aggregates_of_numbers_in_quotes_equal_those_of_the_numbers(objects, pri
     assert [total(objects(rows), fold("price")) for fold in (sw.sum, sw.max, sw.min)] == [19.5, 10.5, 9]
 
 
+def test_numbers_without_quotes_prove_no_decimal_mark(objects):
+    with pytest.raises(RunFailedError, match="give decimal="):
+        total(objects([{"price": 2.5}, {"price": "1,250"}]), sw.sum("price"))
+
+
 def test_a_field_that_begins_empty_is_a_number_only_for_a_calculation(objects):
     empty = [{"x": None}] * 1100
     assert total(objects([*empty, {"x": "9"}, {"x": "n/a"}]), sw.sum("x")) == 9

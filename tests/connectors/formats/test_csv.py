@@ -215,7 +215,10 @@ def test_each_kind_of_class_gives_typed_items(read, types):
     first, second = types(zip_code="007", amount=1234.5, count=2), types(zip_code="NA", amount=None)
     content = "Amount;ZIP code;other;count\n1.234,5;007;x;2\n"
     assert read(content, types=types) == ([first], [])
-    refusal = "line 4: column 'Amount': 'much' is not a number"
+    refusal = (
+        "line 4: column 'Amount': 'much' is not a number; correct the cell, or give missing=['much'] "
+        "if it stands for no value"
+    )
     assert read(content + "NA;NA;x;\nmuch;1;x;1\n", types=types) == ([first, second], [refusal])
     items, [reason] = read('{"zip_code": "NA", "amount": null}\n{"amount": 1}\n', JSONLines, types=types)
     assert items == [second]

@@ -11,6 +11,7 @@ from streamweave_lab.connectors import CSV, XLSX, JSONLines, Logfmt
 from streamweave_lab.connectors.files.read import sheet_rows, text_reader
 from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.connectors.redis.entries import EntryValues
+from streamweave_lab.testing import Drive
 from tests.connectors.following import Following, append
 from tests.connectors.formats.test_text_as_values import saved, through
 
@@ -82,6 +83,17 @@ def test_a_followed_file_keeps_the_type_of_the_values_that_it_had_at_first_over_
     append(path, "10115\n")
     following.resume()
     assert following.read()[-1] == {"at": 5, "zip": "10115"}
+    following.close()
+
+
+def test_a_run_that_is_interrupted_while_it_looks_ahead_does_so_again(saved):
+    following = Following(CSV("rows", saved(table(CODES)), types={}, follow=True))
+    state = following.drive.node.snapshot() | {"findings": {"kinds": {"at": "int"}, text_reader._UNFINISHED: True}}
+    following.close()
+    following.drive = Drive(following.source)
+    following.drive.node.restore(state)
+    assert [row["zip"] for row in following.read()[-3:]] == CODES
+    assert text_reader._UNFINISHED not in following.drive.node.snapshot()["findings"]
     following.close()
 
 
