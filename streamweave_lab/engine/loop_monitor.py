@@ -28,8 +28,8 @@ from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS, let_i
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.event_loop import KERNEL_ITERATIONS_BETWEEN, HostedRun, scheduler_of
 from streamweave_lab.engine.profiling.sources import library_folders, own_line_of
-from streamweave_lab.platforms import in_ipykernel, in_kernel
 from streamweave_lab.platforms.background import HAS_THREADS
+from streamweave_lab.platforms.hosts import in_kernel, in_kernel_with_signals
 from streamweave_lab.status.document import LoopStatus
 from streamweave_lab.status.signals.process import seconds_without_processor
 
@@ -141,8 +141,8 @@ class LoopMonitor:
         if HAS_THREADS:
             library_folders()  # the first call imports, and the watchdog must not: the loop may be in an import too
             threading.Thread(target=self._watch, args=(self._stop,), name="streamweave watchdog", daemon=True).start()
-        if in_ipykernel():
-            # In Jupyter, leave the kernel more of the loop, and let an interrupt end a node that blocks it.
+        if in_kernel_with_signals():
+            # In a notebook, leave the kernel more of the loop, and let an interrupt end a node that blocks it.
             scheduler = scheduler_of(self.loop)
             scheduler.iterations_between = KERNEL_ITERATIONS_BETWEEN
             scheduler.is_guarded = let_interrupts_in(self.loop)

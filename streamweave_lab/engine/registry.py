@@ -3,6 +3,8 @@
 Starting a graph enters its run here, in place of the earlier run of that name. A run is kept alive until it ends.
 After that only its users keep it, and a small summary (an EndedRun) stays here. Runs that are still active when the
 interpreter exits are failed and reported, so that a script does not lose items silently.
+
+The sessions of a marimo app share a process, but not their variables. So each has its own runs.
 """
 
 from __future__ import annotations
@@ -22,6 +24,7 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.replacing.succession import HandedOverState
 from streamweave_lab.errors import AbandonedError
+from streamweave_lab.platforms.marimo import Session, marimo_session
 from streamweave_lab.recording.writer import wait_for_last_writes
 from streamweave_lab.tracebacks.script_end import Script
 
@@ -46,20 +49,61 @@ class _Entry:
 
 
 _RUNS: dict[str, _Entry] = {}
+_OF_SESSIONS: dict[Session, dict[str, _Entry]] = {}
+"""What each session of an app has in place of `_RUNS`."""
+
+
+def _table() -> dict[str, _Entry]:
+    """Return the runs that the caller sees."""
+    session = marimo_session()
+    return _OF_SESSIONS.setdefault(session, {}) if session is not None and session.is_app else _RUNS
+
+
+def _all_tables() -> list[dict[str, _Entry]]:
+    return [_RUNS, *_OF_SESSIONS.values()]
 
 
 def runs() -> dict[str, LocalRun]:
     """Return the newest run of every graph started in this process, by the graph's name, including ended ones.
 
     Runs on workers are among them. If nothing else refers to an ended run, there is only a record with its last
-    `status()`. To look at its nodes later, keep the run: `run = graph.start()`.
+    `status()`. To look at its nodes later, keep the run: `run = graph.start()`. Under `marimo run`, each browser
+    tab has its own runs.
     """
-    return {name: entry.run_or_record() for name, entry in _RUNS.items()}
+    return {name: entry.run_or_record() for name, entry in _table().items()}
 
 
-def active_runs() -> list[BaseRun]:
-    """Return every run of this process that has not ended, including those that are being replaced."""
-    return [run for entry in tuple(_RUNS.values()) for run in active_from(entry.run())]
+def _entries(session: Session | None) -> list[_Entry]:
+    tables = [_OF_SESSIONS.get(session, {})] if session is not None and session.is_app else _all_tables()
+    return [entry for table in tables for entry in tuple(table.values())]
+
+
+def newest_runs(session: Session | None = None) -> list[BaseRun]:
+    """Return the newest run of each name, unless it is gone: those of this process, or of a session."""
+    return [run for entry in _entries(session) if (run := entry.run()) is not None]
+
+
+def active_runs(session: Session | None = None) -> list[BaseRun]:
+    """Return every run of this process, or of a session, that has not ended, also those that are being replaced."""
+    return [run for newest in newest_runs(session) for run in active_from(newest)]
+
+
+def adopt(name: str, store: object) -> None:
+    """Take over the active run of this name and store from another session, so that a start here replaces it.
+
+    A store has one run of a name, and the session of a page that was reloaded lives on for minutes.
+    """
+    for table in _all_tables():
+        run = table[name].run() if name in table else None
+        if isinstance(run, LocalRun) and run._has_store and not run.lifecycle.over:
+            has_own = name in _table() and bool([*active_from(_table()[name].run())])
+            if not has_own and repr(getattr(run.checkpoints, "store", None)) == repr(store):
+                _table()[name] = table.pop(name)
+
+
+def forget(session: Session) -> None:
+    """Drop what is kept of the runs of a session that has ended."""
+    _OF_SESSIONS.pop(session, None)
 
 
 def active_from(run: BaseRun | None) -> Iterator[BaseRun]:
@@ -72,13 +116,15 @@ def active_from(run: BaseRun | None) -> Iterator[BaseRun]:
 
 def handed_over_state(name: str) -> HandedOverState:
     """Return the holder of the state that runs of this name pass to each other in memory. It may be empty."""
-    return _RUNS[name].handed_over if name in _RUNS else HandedOverState()
+    return _table()[name].handed_over if name in _table() else HandedOverState()
 
 
 def holder_for(execution: Execution) -> HandedOverState | None:
     """Return the holder in which a run can leave its state; None if it is not one of `start`, or long replaced."""
-    is_listed = any(isinstance(run, LocalRun) and run.execution is execution for run in active_runs())
-    return _RUNS[execution.name].handed_over if is_listed else None
+    for entry in _entries(None):
+        if any(isinstance(run, LocalRun) and run.execution is execution for run in active_from(entry.run())):
+            return entry.handed_over
+    return None
 
 
 def enter(run: BaseRun, handed_over: HandedOverState | None = None) -> BaseRun | None:
@@ -87,15 +133,18 @@ def enter(run: BaseRun, handed_over: HandedOverState | None = None) -> BaseRun |
     Without `handed_over`, what earlier runs have left in memory is forgotten.
     """
     _register_exit()
-    earlier = _RUNS.get(run.name)
-    _RUNS[run.name] = _Entry(run, HandedOverState() if handed_over is None else handed_over)
+    if (session := marimo_session()) is not None:
+        session.note_start(run.name)
+    earlier = _table().get(run.name)
+    _table()[run.name] = _Entry(run, HandedOverState() if handed_over is None else handed_over)
     return None if earlier is None else earlier.run()
 
 
 def put_back(run: BaseRun, earlier: BaseRun) -> None:
     """Make `earlier` the run of its name again, because `run` could not replace it."""
-    if run.name in _RUNS and _RUNS[run.name].run() is run:
-        _RUNS[run.name] = _Entry(earlier, _RUNS[run.name].handed_over)
+    for table in _all_tables():  # the caller may be a thread that serves all sessions
+        if run.name in table and table[run.name].run() is run:
+            table[run.name] = _Entry(earlier, table[run.name].handed_over)
 
 
 class _ExitHook:

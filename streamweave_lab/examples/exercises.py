@@ -15,10 +15,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from streamweave_lab.engine.events.event_log import observe_all
-from streamweave_lab.engine.profiling.sources import cell_name
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.masking.hiding import hide_undeclared
+from streamweave_lab.platforms.hosts import cell_name
 from streamweave_lab.showing import error_chain, printable, show, show_text, traceback_text
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.tracebacks.own_line import Owner, frames_in, owner_of

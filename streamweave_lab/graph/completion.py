@@ -15,7 +15,7 @@ from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.source import AsyncSource, Source
-from streamweave_lab.tracebacks.debugger import running_shell
+from streamweave_lab.platforms.hosts import running_shell
 
 _NODE_AND_DOT = re.compile(r"""(?<![\w.])(?P<variable>\w+)\[(["'])(?P<node>[^"']+)\2\]\.(?P<prefix>\w*)$""")
 _OFFERED_NODE_NAMES = frozenset({"name", "holds"})

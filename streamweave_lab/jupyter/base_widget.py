@@ -18,9 +18,10 @@ import traitlets
 
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.old_kernels import deliver_messages_early, let_this_thread_send
+from streamweave_lab.platforms.hosts import on_cell_cleared, owning_cell
 from streamweave_lab.platforms.messages import for_page, from_page
 
-_WIDGETS: WeakValueDictionary[str, BaseWidget] = WeakValueDictionary()
+WIDGETS: WeakValueDictionary[str, BaseWidget] = WeakValueDictionary()
 """By `model_id`, which is the `comm_id` in their messages."""
 
 
@@ -42,10 +43,12 @@ class BaseWidget(anywidget.AnyWidget):
         """The ids of the cell outputs that show the widget, also of those that are out of sight."""
         self._was_cleared = False
         """Whether any output was ever cleared. Before that, an empty `_outputs` only means "not drawn yet"."""
+        self._cell = owning_cell()
         let_this_thread_send()
         deliver_messages_early(_deliver_early)
         super().__init__(model_id=model_id, _id=model_id, _dom_classes=["sw-widget"], **traits)
-        _WIDGETS[model_id] = self
+        WIDGETS[model_id] = self
+        on_cell_cleared(self.close)  # marimo closes only the comm, and does not tell the widget
 
     def __repr__(self) -> str:
         return self._text
@@ -59,6 +62,11 @@ class BaseWidget(anywidget.AnyWidget):
         """Return a static output with this widget added. Colab draws it only with the metadata that anywidget gives."""
         live_data, live_metadata = super()._repr_mimebundle_() or ({}, {})
         return live_data | data, live_metadata | metadata
+
+    @property
+    def _can_be_shown_again(self) -> bool:
+        """Whether it is open, and would not end with another cell than the running one."""
+        return self.comm is not None and self._cell == owning_cell()
 
     @property
     def _is_dismissed(self) -> bool:
@@ -95,7 +103,7 @@ class BaseWidget(anywidget.AnyWidget):
 def _deliver_early(message: dict[str, Any]) -> None:
     """Give a custom message from the browser to its widget now, and note it so that the duplicate is dropped."""
     content = message["content"]
-    widget = _WIDGETS.get(content["comm_id"])
+    widget = WIDGETS.get(content["comm_id"])
     if widget is not None and widget.comm is not None and content["data"]["method"] == "custom":
         widget._handle_msg(message)
         widget._handled_early.add(message["msg_id"])

@@ -18,7 +18,7 @@ from streamweave_lab.extras import needing, optional
 from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.jupyter.lab.pictures import MARK
 from streamweave_lab.jupyter.static_view import picture, static_view
-from streamweave_lab.platforms import in_kernel
+from streamweave_lab.platforms.hosts import in_kernel, on_cell_cleared
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 W = TypeVar("W")
 
 _CONSOLES: WeakKeyDictionary[Run, Console] = WeakKeyDictionary()
-"""One console for each run. All cells and pages that show the run share it."""
+"""One console for each run. All cells and pages that show the run share it; in marimo each cell has its own."""
 
 
 def console(run: Run) -> Console:
@@ -41,6 +41,7 @@ def console(run: Run) -> Console:
     """
     widget = shared_console(run)
     RUNS_WITH_CONSOLES.add(run)  # so the engine knows that the user is shown the run's losses
+    on_cell_cleared(lambda: RUNS_WITH_CONSOLES.discard(run))
     return widget
 
 
@@ -49,7 +50,7 @@ def shared_console(run: Run, needed_by: str = "a console") -> Console:
     if not hasattr(run, "status"):
         raise TypeError(f"{needed_by} shows a run, not {type(run).__name__}: graph.start() returns one")
     widget = _CONSOLES.get(run)
-    if widget is None or widget._has_moved_on or widget.comm is None:
+    if widget is None or widget._has_moved_on or not widget._can_be_shown_again:
         widget = _CONSOLES[run] = _new_console(run)
         keep_picture(widget, lambda widget: picture(widget.status(), widget._feed.failure))
     return widget

@@ -12,12 +12,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from math import nan
 
-from streamweave_lab.engine.profiling.sources import cell_name
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter.frame_signals import OF_NODE, OF_SINK
 from streamweave_lab.jupyter.frames import events, frame, layout, summary_message
 from streamweave_lab.jupyter.history import HISTORY_BYTES, History, Moment
 from streamweave_lab.jupyter.messages import Change, EarlierRun, NodeRefusal, Plain, ShownEnd, Summary, Visit, plain
+from streamweave_lab.platforms.hosts import cell_name
 from streamweave_lab.recording.moments import history_of
 from streamweave_lab.recording.past import PastRun, choose_runs
 from streamweave_lab.showing import instant

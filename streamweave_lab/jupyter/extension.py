@@ -2,6 +2,7 @@
 
 Jupyter sends a kernel a shutdown_request, 2.5 seconds later SIGTERM, and after another 2.5 seconds SIGKILL. The runs
 end before that SIGTERM. VS Code sends only SIGTERM, which `sigterm.py` turns into the same shutdown.
+`marimo_kernel.py` hears of the end in marimo.
 """
 
 from __future__ import annotations
@@ -13,15 +14,16 @@ from typing import Any, Literal
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.events.abandoned import describe_progress, report_abandoned
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.registry import active_runs, runs
+from streamweave_lab.engine.registry import active_runs, newest_runs
 from streamweave_lab.engine.replacing.notebook_edits import watch_cells
 from streamweave_lab.errors import AbandonedError, IllegalMoveError
 from streamweave_lab.extras import optional
 from streamweave_lab.graph.completion import add_completion, remove_completion
 from streamweave_lab.jupyter.lab.kernel import leave_pictures, listen
-from streamweave_lab.jupyter.magics import WeaveMagics, complete_here
 from streamweave_lab.jupyter.sigterm import borrow_sigterm, give_back_sigterm
 from streamweave_lab.platforms import HAS_SHUTDOWN
+from streamweave_lab.platforms.hosts import running_shell
+from streamweave_lab.platforms.marimo import Session, marimo_session
 from streamweave_lab.status.losses import losses_text
 
 _COMPLETION = "streamweave_lab.weave"
@@ -29,6 +31,8 @@ _COMPLETION = "streamweave_lab.weave"
 
 def load_ipython_extension(shell: Any) -> None:
     """Add the magic `%weave` with its tab completion, and end runs when the kernel shuts down. Safe to call twice."""
+    from streamweave_lab.jupyter.magics import WeaveMagics, complete_here  # it needs IPython, which marimo lacks
+
     shell.register_magics(WeaveMagics)
     watch_cells(shell)  # notice edited cells
     add_completion(shell, _COMPLETION, "weave", complete_here)
@@ -63,7 +67,11 @@ def hook_shutdown(kernel: Any, budget: float = BUDGET) -> None:
     if not HAS_SHUTDOWN:
         return
     original = kernel.do_shutdown
-    borrow_sigterm(kernel, getattr(original, _HOOK_FLAG, budget))
+    borrow_sigterm(
+        lambda: kernel.do_shutdown(False),
+        getattr(original, _HOOK_FLAG, budget),
+        lambda: kernel.io_loop.add_callback(kernel.io_loop.stop),
+    )
     if hasattr(original, _HOOK_FLAG):
         return
 
@@ -80,23 +88,24 @@ def hook_shutdown(kernel: Any, budget: float = BUDGET) -> None:
 def unhook_shutdown(kernel: Any) -> None:
     """Undo `hook_shutdown`."""
     if HAS_SHUTDOWN and hasattr(kernel.do_shutdown, _HOOK_FLAG):
-        give_back_sigterm(kernel)
+        give_back_sigterm()
         del kernel.do_shutdown  # the method of its class applies again
 
 
 def hook_this_kernel() -> None:
     """If this process is a kernel: end its runs at shutdown, notice edited cells, and answer JupyterLab's panel."""
-    from IPython import get_ipython
+    if (session := marimo_session()) is not None:
+        from streamweave_lab.jupyter.marimo_kernel import hook_session  # it imports this module
 
-    kernel = getattr(get_ipython(), "kernel", None)
-    if kernel is not None:
+        hook_session(session)
+    elif (kernel := getattr(running_shell(), "kernel", None)) is not None:
         hook_shutdown(kernel)
         watch_cells()
         listen()
 
 
-async def end_runs(budget: float = BUDGET) -> None:
-    """End every run of this process within `budget` seconds. Works on any loop, and never raises.
+async def end_runs(budget: float = BUDGET, session: Session | None = None) -> None:
+    """End every run of this process, or of `session`, within `budget` seconds. Works on any loop, and never raises.
 
     A run with a store is suspended, so that it can be resumed; any other run is drained. If a cell blocks the loop of a
     run for all that time, the run is lost. A run that was started with `cluster=` continues there.
@@ -104,10 +113,10 @@ async def end_runs(budget: float = BUDGET) -> None:
     # A run without checkpoints cannot resume, so the user is told how far each unfinished source has come.
     interrupted = [
         (run, [source for source in run.core.sources if not source.finished])
-        for run in active_runs()
+        for run in active_runs(session)
         if isinstance(run, LocalRun) and run.checkpoints is None
     ]
-    endings = [ending for run in runs().values() if (ending := _ask_to_end(run, budget)) is not None]
+    endings = [ending for run in newest_runs(session) if (ending := ask_to_end(run, timeout=budget)) is not None]
     if endings:
         await asyncio.wait(endings, timeout=budget + _GRACE)
     for run, sources in interrupted:
@@ -116,12 +125,12 @@ async def end_runs(budget: float = BUDGET) -> None:
         report_abandoned(run.name, f"{error}, in the last cell; {dropped}")
 
 
-def _ask_to_end(run: BaseRun, budget: float) -> asyncio.Future[Any] | None:
+def ask_to_end(run: BaseRun, **options: Any) -> asyncio.Future[Any] | None:
     """Ask a run to suspend or drain. Return None if it has ended, goes on on a cluster, or cannot be asked."""
     if run.settled or run._outlives_process:
         return None
     try:
         verb: Literal["drain", "suspend"] = "suspend" if run._has_store else "drain"
-        return asyncio.wrap_future(run.ask(verb, timeout=budget))
+        return asyncio.wrap_future(run.ask(verb, **options))
     except (IllegalMoveError, RuntimeError):
         return None  # its loop is closed, so it cannot be drained

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import cache
 from typing import Any
 
-from streamweave_lab.platforms import in_ipykernel
+from streamweave_lab.platforms.hosts import ipykernel_app
 
 _DELIVERS_DURING_AWAIT = (7, 4)
 """The first version that hands on the messages of widgets while a cell awaits."""
@@ -67,9 +67,8 @@ def _message_to_widget(session: Any, frames: list[Any]) -> dict[str, Any] | None
 
 def _old_kernel() -> Any:
     """Return the kernel of this process if its version is before 7.4, and otherwise None."""
-    if not in_ipykernel():
+    if (app := ipykernel_app()) is None:
         return None
     from ipykernel._version import version_info
-    from ipykernel.kernelapp import IPKernelApp
 
-    return IPKernelApp.instance().kernel if version_info[:2] < _DELIVERS_DURING_AWAIT else None
+    return app.kernel if version_info[:2] < _DELIVERS_DURING_AWAIT else None

@@ -1,4 +1,4 @@
-"""Shut a kernel down in order when it gets only SIGTERM, which is how VS Code restarts and closes it.
+"""Shut a kernel down in order when it gets only SIGTERM, which is how VS Code and marimo restart and close it.
 
 JupyterLab interrupts the running cell, asks the kernel to shut down, and kills it if that takes too long. After SIGTERM
 a thread takes the same three steps. It learns of the signal through a socket, because Python runs a handler only on the
@@ -16,12 +16,15 @@ import signal
 import socket
 import sys
 import threading
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from functools import cache
 from types import FrameType
 from typing import Any
 
-from streamweave_lab.platforms import in_ipykernel
+from streamweave_lab.platforms.hosts import in_kernel_with_signals
+
+Ending = Callable[[], Coroutine[Any, Any, object]]
 
 _EXIT_SECONDS = 3.0
 """How long the kernel may take to exit, after the time that its runs have to end."""
@@ -29,37 +32,37 @@ _FROM_HANDLER = 0
 """The byte that our handler sends to the thread. Python itself sends the number of each signal."""
 
 
-def borrow_sigterm(kernel: Any, budget: float) -> None:
-    """Have SIGTERM shut `kernel` down, whose runs get `budget` seconds. Safe to call twice.
+def borrow_sigterm(end_runs: Ending, budget: float, stop_kernel: Callable[[], object] = lambda: None) -> None:
+    """Have SIGTERM call `end_runs`, which gets `budget` seconds, then the former handler, and then `stop_kernel`.
 
+    Safe to call twice.
     This does nothing where no handler can be installed, or if the program ignores the signal.
     """
     if _can_handle_signals():
-        _listener_of(kernel).borrow(budget)
+        _listener().borrow(end_runs, budget, stop_kernel)
 
 
-def give_back_sigterm(kernel: Any) -> None:
+def give_back_sigterm() -> None:
     """Undo `borrow_sigterm`."""
     if _can_handle_signals():
-        _listener_of(kernel).give_back()
+        _listener().give_back()
 
 
 def _can_handle_signals() -> bool:
-    return sys.platform != "win32" and in_ipykernel() and threading.current_thread() is threading.main_thread()
+    is_main_thread = threading.current_thread() is threading.main_thread()
+    return sys.platform != "win32" and in_kernel_with_signals() and is_main_thread
 
 
 @cache
-def _listener_of(kernel: Any) -> _Listener:
-    return _Listener(kernel)
+def _listener() -> _Listener:
+    return _Listener()
 
 
 class _Listener:
     """The handler of SIGTERM, and the thread that acts on it."""
 
-    def __init__(self, kernel: Any) -> None:
-        self._kernel = kernel
+    def __init__(self) -> None:
         self._process = os.getpid()
-        self._budget = 0.0
         self._former: Any = signal.SIG_DFL
         self._is_former_due = False
         """Whether the runs have ended, so that the next signal is for the former handler."""
@@ -74,9 +77,9 @@ class _Listener:
     def _is_installed(self) -> bool:
         return signal.getsignal(signal.SIGTERM) == self._on_signal
 
-    def borrow(self, budget: float) -> None:
+    def borrow(self, end_runs: Ending, budget: float, stop_kernel: Callable[[], object]) -> None:
         """Install the handler, and have Python tell the thread of signals unless it tells an event loop."""
-        self._budget = budget
+        self._end_runs, self._budget, self._stop_kernel = end_runs, budget, stop_kernel
         is_taboo = signal.getsignal(signal.SIGTERM) in (signal.SIG_IGN, None)  # None: native code has installed it
         if not (self._is_installed or is_taboo) and os.getpid() == self._process:
             self._former = signal.signal(signal.SIGTERM, self._on_signal)
@@ -112,11 +115,11 @@ class _Listener:
         last_resort = threading.Timer(self._budget + _EXIT_SECONDS, os.kill, (self._process, signal.SIGKILL))
         last_resort.start()  # a daemon, as this thread is
         _signal_main_thread(signal.SIGINT)  # a cell that blocks keeps the runs on the kernel's loop from ending
-        asyncio.run(self._kernel.do_shutdown(False))
+        asyncio.run(self._end_runs())
         if callable(self._former) and self._is_installed:
             self._is_former_due = True
             _signal_main_thread(signal.SIGTERM)
-        self._kernel.io_loop.add_callback(self._kernel.io_loop.stop)
+        self._stop_kernel()
 
     # A child must die of SIGTERM as ever, because `Pool.terminate` and others rely on that. Python forgets a signal
     # that comes during the fork, so it is blocked until the child has its handler back.

@@ -25,7 +25,7 @@ from weakref import WeakKeyDictionary
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.platforms import in_kernel
+from streamweave_lab.platforms.hosts import in_kernel
 from streamweave_lab.showing import how_many, instant, printable_line, some_of
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.incidents.standing import incidents_of

@@ -4,6 +4,7 @@ Python in a browser (Pyodide, which JupyterLite uses) has one thread, and no pro
 can do without them asks this package for a substitute. Code that cannot raises NotInBrowserError.
 
 `background.py` stands in for threads, `loops.py` has event loops, and `messages.py` carries the messages of widgets.
+`hosts.py` knows the hosts of notebooks.
 """
 
 from __future__ import annotations
@@ -32,17 +33,6 @@ def refuse_in_browser(feature: str, need: str, remedy: str = "run this in Jupyte
     """Do nothing on a computer. Raises: NotInBrowserError in a browser."""
     if IN_BROWSER:
         raise NotInBrowserError(f"{feature} needs {need}, which Python in a browser does not have; {remedy}")
-
-
-def in_ipykernel() -> bool:
-    """Return whether this process is Jupyter's usual kernel, which has sockets and gets signals."""
-    app = getattr(sys.modules.get("ipykernel.kernelapp"), "IPKernelApp", None)  # the module may be half imported
-    return app is not None and app.initialized()
-
-
-def in_kernel() -> bool:
-    """Return whether this process is a Jupyter kernel, on a computer or in a browser."""
-    return "pyodide_kernel" in sys.modules if IN_BROWSER else in_ipykernel()
 
 
 def is_other_user(user_id: int) -> bool:

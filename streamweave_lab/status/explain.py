@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 from html import escape
 from typing import Any
 
+from streamweave_lab.platforms.hosts import styled
 from streamweave_lab.showing import how_many, printable, show
 from streamweave_lab.status.advice import Advice, advice_in
 from streamweave_lab.status.condition import Condition
@@ -92,6 +93,7 @@ class Explained:
 
     __repr__ = __str__
 
+    @styled
     def _repr_html_(self) -> str:
         rows = "".join(
             f'<tr><th style="text-align:left">{escape(QUESTIONS.get(each.question, each.question))}</th>'

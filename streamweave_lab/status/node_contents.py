@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from html import escape
 
+from streamweave_lab.platforms.hosts import styled
 from streamweave_lab.showing import how_many, printable
 
 
@@ -87,6 +88,7 @@ class NodeContents:
             lines += [f"    {line}" for line in _value_lines(each)]
         return printable("\n".join(lines))
 
+    @styled
     def _repr_html_(self) -> str:
         rows = [(name, "", [value]) for name, value in self.attributes]
         rows += [(each.key, _size_and_shard(each), _value_lines(each)) for each in self.keys]

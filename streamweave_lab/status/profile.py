@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from html import escape
 
 from streamweave_lab.grouping import grouped, totals
+from streamweave_lab.platforms.hosts import styled
 from streamweave_lab.showing import printable
 
 _MAX_LINES = 30
@@ -83,6 +84,7 @@ class Profile:
 
     __repr__ = __str__
 
+    @styled
     def _repr_html_(self) -> str:
         left = 'style="text-align:left"'
         rows = ""

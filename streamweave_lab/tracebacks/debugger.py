@@ -6,18 +6,9 @@ needs that exception's frames, so it cannot be opened if the function ran in ano
 
 from __future__ import annotations
 
-import sys
-from typing import Any
-
 from streamweave_lab.errors import RemoteError, RunFailedError, StreamweaveError
+from streamweave_lab.platforms.hosts import running_shell
 from streamweave_lab.tracebacks.frames import failing_call
-
-
-def running_shell() -> Any:
-    """Return IPython's shell, in a kernel or in a terminal; None if there is none. Any thread may ask."""
-    # `get_ipython()` has an import in it, which breaks another thread that is just importing IPython.
-    shell = getattr(sys.modules.get("IPython.core.interactiveshell"), "InteractiveShell", None)
-    return shell.instance() if shell is not None and shell.initialized() else None
 
 
 def debug(run: str, failure: RunFailedError | None) -> None:

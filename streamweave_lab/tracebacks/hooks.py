@@ -20,8 +20,9 @@ from typing import Any
 
 from streamweave_lab.errors import RunFailedError, StreamweaveError
 from streamweave_lab.masking.hiding import hide_undeclared
+from streamweave_lab.platforms.hosts import running_shell
 from streamweave_lab.showing import error_chain, traceback_text
-from streamweave_lab.tracebacks.debugger import can_debug, debug, running_shell
+from streamweave_lab.tracebacks.debugger import can_debug, debug
 from streamweave_lab.tracebacks.frames import without_own_frames
 
 

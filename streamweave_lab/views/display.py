@@ -56,7 +56,7 @@ def picture_of(traces: list[Any], caller: FrameType | None) -> TracePicture:
     """Return the picture of traces side by side. `caller` is as for a chart."""
     with needing("the picture of a trace", "console"):
         from streamweave_lab.jupyter.trace import widget
-    from streamweave_lab.jupyter.charts import discarded  # it needs IPython, which comes with the extra
+    from streamweave_lab.jupyter.charts import discarded
 
     picture = widget.TracePicture(traces)
     discarded.show_if_discarded(picture, caller)
@@ -64,7 +64,7 @@ def picture_of(traces: list[Any], caller: FrameType | None) -> TracePicture:
 
 
 def hook_this_kernel() -> None:
-    """Have this process, which must be a Jupyter kernel, show its runs and end them when it shuts down."""
+    """Have this process, which must be a kernel, show its runs and end them when it shuts down."""
     with optional("its hooks in the kernel"):
         from streamweave_lab.jupyter import extension
 

@@ -8,6 +8,7 @@ import inspect
 import io
 import socket
 import ssl
+import subprocess
 import sys
 from contextlib import closing
 from unittest.mock import AsyncMock, MagicMock, Mock
@@ -187,3 +188,43 @@ def test_openpyxl_reads_the_texts_of_a_workbook_in_read_strings():
     reader.read()
     reader.read_strings.assert_called_once_with()
     assert {"package", "archive", "shared_strings", "wb"} <= set(vars(reader))
+
+
+MARIMO = """
+import asyncio, inspect, queue
+from marimo._ast.compiler import cell_id_from_filename, get_filename
+from marimo._messaging import cell_output, context, notification, notification_utils
+from marimo._runtime import cell_lifecycle_registry, commands, kernel_lifecycle, parent_poller
+from marimo._runtime.context import kernel_context, types
+from marimo._server.session_manager import SessionManager
+
+assert types.safe_get_context() is None and context.execution_id_for(None) is None
+assert cell_id_from_filename(get_filename("Abcd")) == "Abcd"
+assert cell_output.CellChannel("stderr") and notification.AlertNotification("title", "text", "danger").variant
+write = inspect.signature(notification_utils.CellNotificationUtils.broadcast_console_output)
+assert list(write.parameters) == ["channel", "mimetype", "data", "cell_id", "status", "stream"]
+assert {"_kernel", "parent", "stream"} <= set(kernel_context.KernelRuntimeContext.__dataclass_fields__)
+assert {"active_scheduler", "session_mode", "cell_id", "graph"} <= set(dir(kernel_context.KernelRuntimeContext))
+assert cell_lifecycle_registry.CellLifecycleRegistry.inject
+assert parent_poller.ParentPollerUnix._handle_parent_death and inspect.iscoroutinefunction(SessionManager.shutdown)
+
+async def main():
+    control = queue.Queue()
+    task = asyncio.create_task(kernel_lifecycle.listen_messages(None, control, None, lambda _: asyncio.Future()))
+    await asyncio.sleep(0)
+    variables = task.get_coro().cr_frame.f_locals
+    control.put(commands.ModelCommand("id", commands.ModelCustomMessage({"do": "see"}), []))
+    kernel_lifecycle.drain_pending(variables["control_queue"], variables["pending"])
+    [command] = variables["pending"]
+    assert command.into_comm_payload()["content"]["data"] == {"method": "custom", "content": {"do": "see"}}
+    assert command.token not in variables["ui_request_mgr"]._processed_tokens
+    assert asyncio.current_task().remove_done_callback(asyncio.base_events._run_until_complete_cb) == 1
+    asyncio.current_task().add_done_callback(asyncio.base_events._run_until_complete_cb)
+
+asyncio.run(main())
+"""
+
+
+@pytest.mark.systems
+def test_marimo_has_the_context_the_messages_and_the_control_loop_that_we_use():
+    subprocess.run([sys.executable, "-c", MARIMO], check=True)  # its import takes seconds

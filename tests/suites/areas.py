@@ -51,7 +51,7 @@ _PACKAGE = {
     "operators/combining operators/keyed operators/windows": "judge",
     "operators/frames": "columns",
     "ops/alerts status/diagnosis": "troubles",
-    "platforms": "browser/lite",
+    "platforms": "browser/lite browser/test_marimo.py",
     "showing.py": "engine/test_showing.py",
     "state": "engine/checkpoints promises/test_stored.py",
     "status/advice": "cures status/test_advice.py",

@@ -3,6 +3,7 @@
 import "./table.css";
 import { h, setAttribute, setLongText, setStyle, setText, setVisible } from "../console/parts/dom.js";
 import { count } from "../console/parts/format.js";
+import { focusedElement } from "./shadow.js";
 
 const ROW = 26; // pixels, as in table.css
 const SPARE = 2; // rows beyond each end, so that scrolling shows no gap
@@ -167,7 +168,7 @@ export class Table<Row> {
       this.order = undefined;
     this.columns = columns;
     // Without a place for the focus, the next key would reach the notebook.
-    if (this.table.contains(document.activeElement)) this.filter.focus({ preventScroll: true });
+    if (this.table.contains(focusedElement())) this.filter.focus({ preventScroll: true });
     const heads = columns.map(({ title, numeric, hint, width }, i) =>
       h(
         "th",
@@ -300,5 +301,5 @@ function stopsIn(row: HTMLElement): HTMLElement[] {
 
 function besideFocus(row: HTMLElement, step: number): HTMLElement | undefined {
   const stops = stopsIn(row);
-  return stops[stops.indexOf(document.activeElement as HTMLElement) + step];
+  return stops[stops.indexOf(focusedElement() as HTMLElement) + step];
 }

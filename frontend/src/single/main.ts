@@ -11,13 +11,22 @@ interface Model {
   send(message: object): void;
 }
 
-function render({ model, el }: { model: Model & Managed; el: HTMLElement }): () => void {
+interface Host {
+  getWidget(reference: string): Promise<{ render(place: { el: HTMLElement; signal: AbortSignal }): Promise<void> }>;
+}
+
+function render({ model, el, host }: { model: Model & Managed; el: HTMLElement; host?: Host }): () => void {
   let shown = new AbortController();
   const show = async () => {
     shown.abort();
     shown = new AbortController();
     const until = shown.signal;
     try {
+      if (host && el.getRootNode() instanceof ShadowRoot) {
+        // Only the host can bring the console's styles here. marimo also loads a console only when it is asked for.
+        const console = await host.getWidget(model.get("_console").replace("IPY_MODEL_", "anywidget:"));
+        return await console.render({ el, signal: until });
+      }
       const draw = await drawingOf(model, model.get("_console"));
       if (until.aborted) return;
       el.replaceChildren();

@@ -4,6 +4,7 @@ import type { Library } from "../chart/bokeh.js";
 import { type Described, Figure } from "../chart/figure.js";
 import { type Look, lookOf, mixed } from "../chart/theme.js";
 import { button, type Child, h, setText, setVisible, svg } from "../console/parts/dom.js";
+import { focusedElement } from "../shared/shadow.js";
 import { answerFor, count, reached, story } from "./answers.js";
 import { describe, heightOf, LABEL_SIZE, LAYERS, unitOf, type Viewport } from "./figure.js";
 import { type Canvas, DASHES, Layers, pixelOf, type State } from "./layers.js";
@@ -149,7 +150,7 @@ export class Panel {
     setText(this.place, chosen ? `${count(choices.indexOf(chosen) + 1)} of ${count(choices.length)}` : "");
     setVisible(this.pager, choices.length > 1);
     for (const part of [this.story, this.hint]) setVisible(part, !chosen);
-    if (!chosen && this.tools.contains(document.activeElement)) this.area.closest<HTMLElement>(".sw-trace")?.focus();
+    if (!chosen && this.tools.contains(focusedElement())) this.area.closest<HTMLElement>(".sw-trace")?.focus();
     for (const part of [this.tools, this.answer]) setVisible(part, !!chosen);
     this.stage.redraw();
   }

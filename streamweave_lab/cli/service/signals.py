@@ -30,7 +30,7 @@ from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.ops.logs.journal import for_journal
 from streamweave_lab.ops.systemd import notifier_of
-from streamweave_lab.platforms import in_kernel
+from streamweave_lab.platforms.hosts import in_kernel
 from streamweave_lab.status.shards.parts import stands_by
 
 Say = Callable[[str], None]

@@ -14,7 +14,7 @@ from typing import Any
 
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.readings.node_counts import read_count
-from streamweave_lab.platforms import in_kernel
+from streamweave_lab.platforms.hosts import in_kernel
 from streamweave_lab.showing import how_many, printable
 from streamweave_lab.tracebacks.script_end import Script, ends_with_zero
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import ast
 import json
-import linecache
 import os
 import re
 import sys
@@ -18,7 +17,6 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import wraps
-from inspect import CO_OPTIMIZED
 from itertools import count
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
@@ -29,7 +27,7 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import ClosedPath
 from streamweave_lab.installation import PACKAGE
 from streamweave_lab.masking.undeclared_secrets import TELLING_WORDS
-from streamweave_lab.tracebacks.debugger import running_shell
+from streamweave_lab.platforms.hosts import cells_until, reruns_cells, variables
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.base_run import BaseRun
@@ -63,13 +61,9 @@ def noting_start(start: Callable[P, R]) -> Callable[P, R]:
     def start_and_note(*args: P.args, **options: P.kwargs) -> R:
         given = {"config": args[1], **options, "resume": None, "replace": None}
         repeated = {name: value for name, value in given.items() if value not in (None, _DEFAULTS.get(name))}
-        caller, shell, cells = sys._getframe(2), running_shell(), []
+        caller, cells = sys._getframe(2), []
         with optional("quoting cells after a failure"):
-            if shell is not None and caller.f_globals is shell.user_ns and not caller.f_code.co_flags & CO_OPTIMIZED:
-                # Only functions have that flag, so the caller is a cell.
-                cell = "".join(linecache.getlines(caller.f_code.co_filename))
-                history = shell.history_manager.input_hist_parsed
-                cells = [each for each in history if each.strip() != cell.strip()] + [cell]
+            cells = cells_until(caller)
         run = start(*args, **options)
         run._start = Start(repeated, tuple(cells), caller.f_lineno)
         return run
@@ -84,13 +78,15 @@ class StartLines:
         self._run, self._node, self._resumes = run, node, resumes
         self._start = run._start or Start()
         usual = {"run": run, "sw": sys.modules[PACKAGE]}
-        self._variables: dict[str, Any] = dict(getattr(running_shell(), "user_ns", usual))
+        self._variables: dict[str, Any] = dict(variables() or usual)
         self._sw = self._name_of(sys.modules[PACKAGE]) or f'__import__("{PACKAGE}")'
         self._new_run = self._name_of(run) or _unused("run", self._variables)
         self.run = self._name_of(run) or f"{self._sw}.runs()[{_literal(run.name)}]"
         """An expression for the run."""
         self.graph = self._name_of(run.graph) or f"{self.run}.graph"
         """An expression for its graph."""
+        self.started = self._started_expression() or self.graph
+        """The same, if possible as the user's start has it."""
 
     def start(self, graph: str) -> str:
         """Return the statement that starts the graph with this expression, with the options that the run had."""
@@ -123,16 +119,19 @@ class StartLines:
     def setting_aside(self) -> tuple[str, str | None]:
         """Return lines that let the failed node go on past bad items, and the sink for these; None if it drops them."""
         graph, node, lines = self._name_of(self._run.graph), _literal(self._node), ""
-        if graph is None:  # with a variable, the lines for the next failure can draw this graph too
+        if reruns_cells():  # only the cell that has made the graph may assign to its variable
+            graph = self.started
+        elif graph is None:  # with a variable, the lines for the next failure can draw this graph too
             graph = _unused("graph", self._variables)
-            lines += f"{graph} = {self._started_expression() or self.graph}\n"
+            lines += f"{graph} = {self.started}\n"
         elif not self._resumes and self._started_expression() == graph:  # a source may be used up, as a generator is
             lines = (self.drawn_again("") or "").removesuffix(self.start(graph))
         sink, addition = None, f'supervise={{{node}: "skip"}}'
         if "error" in self._run.graph[self._node].outputs:
             sink = _unused("set_aside", self._run.graph.nodes)
             addition = f'{graph}[{node}].error >> {self._sw}.DeadLetters("{sink}")'
-        lines += f"{graph} = {graph}.extended({addition})\n{self.start(graph)}"
+        extended = f"{graph}.extended({addition})"
+        lines += self.start(extended) if reruns_cells() else f"{graph} = {extended}\n{self.start(graph)}"
         return lines, sink and f'{self._new_run}["{sink}"]'
 
     def _started_expression(self) -> str | None:

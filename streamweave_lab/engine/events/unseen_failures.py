@@ -1,12 +1,12 @@
-"""In a Jupyter kernel, print the failure of a run once, unless a console shows it or a call raises it.
+"""In a notebook, print the failure of a run once, unless a console shows it or a call raises it.
 
 A run works in the background, so its failure could pass unnoticed. When a run fails, it is put on a list. After half a
 second, or when the present cell ends, its error is printed under the newest cell, if nobody has seen it by then.
+In marimo, whose cells have no order, it is printed under the cell that has started the run.
 """
 
 from __future__ import annotations
 
-import sys
 import threading
 from contextvars import Context, copy_context
 from functools import partial
@@ -19,10 +19,10 @@ from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.readings.read_losses import has_no_viewer
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.extras import optional
-from streamweave_lab.platforms import in_kernel
 from streamweave_lab.platforms.background import call_after
+from streamweave_lab.platforms.hosts import in_kernel, running_shell, say
+from streamweave_lab.platforms.marimo import in_this_session
 from streamweave_lab.showing import printable
-from streamweave_lab.tracebacks.debugger import running_shell
 
 R = TypeVar("R", bound="BaseRun")
 
@@ -47,14 +47,14 @@ class _Notebook:
 
 def show_failure_if_unseen(run: R) -> R:
     """Watch `run` for a failure, and return it. Call this when its start can no longer raise. Only acts in a kernel."""
-    if not in_kernel() or running_shell() is None:
+    if not in_kernel():
         return run
-    if _Notebook.cell_context is None:  # the first run of this kernel
+    if _Notebook.cell_context is None and running_shell() is not None:  # the first run of this kernel
         _note_cell()
         with optional("showing failures below the newest cell"):
             running_shell().events.register("pre_run_cell", _note_cell)
             running_shell().events.register("post_run_cell", _after_cell)
-    run.on_end(partial(_on_run_end, ref(run)))
+    run.on_end(in_this_session(partial(_on_run_end, ref(run))))
     return run
 
 
@@ -76,7 +76,8 @@ def _on_run_end(weak_run: ref[BaseRun]) -> None:
 def _print_soon(run: BaseRun) -> None:
     with _Notebook.lock:
         _Notebook.failed_runs.append(run)
-    call_after(_GRACE_SECONDS, partial(_print_if_unseen, run))  # not on the loop, because a cell may block it
+    # Not on the loop, because a cell may block it.
+    call_after(_GRACE_SECONDS, in_this_session(partial(_print_if_unseen, run)))
 
 
 def _print_if_unseen(run: BaseRun) -> None:
@@ -90,7 +91,7 @@ def _print_if_unseen(run: BaseRun) -> None:
     elif has_no_viewer(run) and not run._has_raised and (failure := run.failure) is not None:
         text = printable("\n".join(_failure_lines(run, failure)))
         context = Context() if _Notebook.cell_context is None else _Notebook.cell_context.copy()
-        context.run(print, text, file=sys.stderr, flush=True)
+        context.run(say, run.name, text, is_warning=True)
 
 
 def _failure_lines(run: BaseRun, failure: RunFailedError) -> list[str]:

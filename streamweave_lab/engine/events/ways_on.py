@@ -15,6 +15,7 @@ from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.events.start_lines import StartLines, starts_a_run
 from streamweave_lab.engine.profiling.sources import own_sources
 from streamweave_lab.errors import is_fault_of_item
+from streamweave_lab.platforms.hosts import reruns_cells
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import failed_at, failure_of
 from streamweave_lab.status.losses import with_advice
@@ -120,6 +121,7 @@ def _ways(run: BaseRun, failed: EventStatus, line: OwnLine | None, cell: str, *,
     if failure is not None and has_item and is_fault_of_item(failure.error):
         lines, sink = code.setting_aside()
         text = f"They go to {sink}, each with its error." if sink else "They are dropped, and counted as losses."
+        text += " Put this in place of the start." if reruns_cells() else ""
         ways.append(Way(f"{'Set such items aside' if sink else 'Skip such items'} and {verb}", text, lines))
     if failure is not None and can_debug(failure):
         ways.append(Way("Debug", "The debugger opens in the failing call; q leaves it.", f"{code.run}.debug()"))
@@ -128,6 +130,9 @@ def _ways(run: BaseRun, failed: EventStatus, line: OwnLine | None, cell: str, *,
 
 def _correcting(code: StartLines, line: OwnLine | None, cell: str) -> tuple[str, str]:
     """Return how to continue after a correction: the text and the code."""
+    if reruns_cells():
+        text = "First put this in place of the start. Then correct the cause; the notebook runs the start again."
+        return text, code.start(code.started)
     drawn = code.drawn_again(cell)
     if drawn is None:
         text = f"Correct the cause. If you change code, draw the graph again, and start it in place of {code.graph}."

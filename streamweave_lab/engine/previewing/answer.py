@@ -12,6 +12,7 @@ from html import escape
 from typing import Any, NamedTuple
 
 from streamweave_lab.engine.events.item_cells import ItemCell
+from streamweave_lab.platforms.hosts import styled
 from streamweave_lab.showing import did_you_mean, how_many
 
 SHOWN_ROWS = 50
@@ -137,6 +138,7 @@ class SinkPreview:
         rows = [f"{sign} {_change_text(was, row) if was else row.text}" for sign, row, was in self._differences()]
         return "\n  ".join([self.summary, *rows, *self._rest()])
 
+    @styled
     def _repr_html_(self) -> str:
         differences = [*self._differences()]
         names = [*dict.fromkeys(name for _, row, was in differences for name in _cells(was) | _cells(row))]
@@ -221,6 +223,7 @@ class Preview:
     def __repr__(self) -> str:
         return "\n".join([self._title(), self.summary, *map(repr, self._shown_sinks()), *self.notes])
 
+    @styled
     def _repr_html_(self) -> str:
         sinks = "".join(sink._repr_html_() for sink in self._shown_sinks())
         notes = "".join(f"<li>{escape(note)}</li>" for note in self.notes)

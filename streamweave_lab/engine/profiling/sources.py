@@ -22,7 +22,7 @@ from streamweave_lab.engine.core.thread_stacks import stacks_of_threads
 from streamweave_lab.engine.profiling.stacks import LIBRARY, PACKAGE, SCHEDULER, USER, OwnerRules, Owners
 from streamweave_lab.graph.node import Node
 from streamweave_lab.installation import PACKAGE_FOLDER
-from streamweave_lab.tracebacks.debugger import running_shell
+from streamweave_lab.platforms.hosts import cell_name
 from streamweave_lab.tracebacks.own_line import Owner, owner_of
 
 _GENERATED_FILES = ("<string>", "<annotation>", "<attrs ", "<cattrs ", "<decorator-gen-", "<makefun-gen-")
@@ -48,20 +48,6 @@ def source_of(file: str) -> Source:
 def _name_of(file: str) -> str:
     """Return the name of a source without reading it, which may import a codec."""
     return SENT[file].name if file in SENT else cell_name(file) or Path(file).name
-
-
-def cell_name(file: str) -> str | None:
-    """Return a name such as "cell [3]" if IPython has compiled a cell under this file name; else None."""
-    if (shell := running_shell()) is None:
-        return None
-    format_code_name = getattr(getattr(shell, "compile", None), "format_code_name", None)
-    if format_code_name is None:  # an older IPython, such as 7, has only its history to go by
-        history = getattr(getattr(shell, "history_manager", None), "input_hist_parsed", ())
-        text = "".join(linecache.getlines(file)).strip()
-        number = {cell.strip(): number for number, cell in enumerate(history)}.get(text)
-        return f"cell [{number}]" if text and number else None
-    label = format_code_name(file)  # such as ("Cell", "In[3]")
-    return f"cell {label[1].removeprefix('In').strip()}" if label else None
 
 
 def own_line_of(thread: int, node: Node | None) -> str | None:

@@ -16,7 +16,7 @@ from streamweave_lab.extras import optional
 from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.code.edits import Edits
 from streamweave_lab.operators.map import Map
-from streamweave_lab.tracebacks.debugger import running_shell
+from streamweave_lab.platforms.hosts import running_shell
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.base_run import BaseRun

@@ -7,7 +7,6 @@ events. In a Jupyter kernel, that line and the most important warnings are also 
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Mapping
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
@@ -16,7 +15,7 @@ from streamweave_lab.engine.core.snapshots.unread import FAILED, waiting_items
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
-from streamweave_lab.platforms import in_kernel
+from streamweave_lab.platforms.hosts import in_kernel, say
 from streamweave_lab.showing import how_many, printable, some_of
 from streamweave_lab.status.document import EventStatus
 
@@ -88,9 +87,9 @@ def what_is_new(graph: Graph, snapshots: Mapping[str, NodeSnapshot]) -> str:
 
 
 def say_under_the_cell(run: str, line: str, *, is_warning: bool = False) -> None:
-    """Print a line about the run with the name `run`, if this process is a Jupyter kernel."""
+    """Print a line about the run with the name `run`, if this process is a kernel."""
     if in_kernel():
-        print(printable(f"run {run!r}: {line}"), file=sys.stderr if is_warning else sys.stdout, flush=True)
+        say(run, printable(f"run {run!r}: {line}"), is_warning=is_warning)
 
 
 def warn_under_the_cell(run: str, happened: EventStatus, *, is_live: bool) -> None:

@@ -30,6 +30,7 @@ from weakref import ref
 from streamweave_lab.actor import clear_actor
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.config.model import Config
+from streamweave_lab.engine import registry
 from streamweave_lab.engine.checkpoints.commit_calls import STORE
 from streamweave_lab.engine.checkpoints.edit_keeper import EditKeeper, kept_bytes
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, StoreWriter
@@ -57,7 +58,8 @@ from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.engine.timers import clock_of
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.platforms import in_kernel
+from streamweave_lab.platforms.hosts import in_kernel
+from streamweave_lab.platforms.marimo import in_this_session
 from streamweave_lab.state.outages import impatiently, is_locked_or_away, without_waiting
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.threads import outcome_of
@@ -80,7 +82,8 @@ def start(
         raise ValueError(f'replace must be "suspend", "drain" or "stop", not {replace!r}')
     options = StartOptions(graph, config, replace, where=host, checkpointing=checkpointing, replaces=True)
     if in_kernel():
-        hook_this_kernel()  # so that Jupyter shows the runs, and ends them at its shutdown
+        hook_this_kernel()  # so that the notebook shows the runs, and ends them at its shutdown
+        registry.adopt(graph.name, checkpointing.store)
     if host == "loop" and asyncio._get_running_loop() is None:
         raise RuntimeError(
             f"no event loop is running here to start {graph.name!r} on; "
@@ -328,7 +331,7 @@ def _start_in_thread(options: StartOptions, replacing: Replacing) -> LocalRun:
             await asyncio.wait(tasks, timeout=_LAST_TASKS_SECONDS)
 
     threading.Thread(
-        target=lambda: asyncio.run(start_and_wait()), name=f"run {options.graph.name}", daemon=True
+        target=in_this_session(lambda: asyncio.run(start_and_wait())), name=f"run {options.graph.name}", daemon=True
     ).start()
     return started.result()
 

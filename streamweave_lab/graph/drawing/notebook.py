@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.graph.drawing import svg
 from streamweave_lab.graph.drawing.shape import shape_of
+from streamweave_lab.platforms.hosts import for_host
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
@@ -15,9 +16,10 @@ if TYPE_CHECKING:
 def mimebundle_of(drawn: Graph | Part) -> dict[str, str]:
     """Return what Jupyter shows. The HTML has an image, because untrusted notebooks lose their inline SVG."""
     document = drawn.svg()
-    return {
+    bundle = {
         "text/plain": str(drawn),
         "text/html": svg.as_html_image(document, shape_of(drawn)),
         "image/svg+xml": document,
         "text/vnd.mermaid": drawn.mermaid(),
     }
+    return for_host(bundle)

@@ -13,7 +13,7 @@ import threading
 from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
-from streamweave_lab.platforms import in_kernel
+from streamweave_lab.platforms.hosts import in_kernel
 from streamweave_lab.views.display import hook_this_kernel
 
 if TYPE_CHECKING:

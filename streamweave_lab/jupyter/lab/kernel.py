@@ -23,7 +23,7 @@ from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.extras import optional
 from streamweave_lab.jupyter.lab import runs
 from streamweave_lab.jupyter.lab.channel import FOLDER, Listener, Message, write
-from streamweave_lab.platforms import in_ipykernel
+from streamweave_lab.platforms.hosts import ipykernel_app
 from streamweave_lab.showing import show_error
 
 _OPEN_SECONDS = 20.0
@@ -39,12 +39,12 @@ _DRAW: WeakKeyDictionary[Any, Callable[[Any], str]] = WeakKeyDictionary()
 @optional("JupyterLab's side panel")
 def listen() -> Listener | None:
     """Begin to answer, if this is a kernel whose server has the extension. Safe to call twice."""
-    if FOLDER not in os.environ or not in_ipykernel():  # the server sets this variable for its kernels
+    if FOLDER not in os.environ or ipykernel_app() is None:  # the server sets this variable for its kernels
         return None
     try:
         listener = Listener(Path(os.environ[FOLDER]), _answer)
         # `announce` leaves the listener's address in the folder under a name, here that of the kernel.
-        listener.announce(Path(_application().connection_file).stem)
+        listener.announce(Path(ipykernel_app().connection_file).stem)
     except OSError:  # the kernel does not share the server's disk; its widgets work alone
         return None
     return listener
@@ -90,7 +90,7 @@ def _answer(question: Message) -> Message:
         case {"do": "draw", "models": list(models)}:
             _write_pictures(models)
         case {"do": "open", "run": str(key)}:
-            opened = asyncio.run_coroutine_threadsafe(_open_console(key), _application().kernel.io_loop.asyncio_loop)
+            opened = asyncio.run_coroutine_threadsafe(_open_console(key), ipykernel_app().kernel.io_loop.asyncio_loop)
             try:
                 return opened.result(_OPEN_SECONDS)
             except TimeoutError:
@@ -113,9 +113,3 @@ async def _open_console(key: str) -> Message:
     state = widget.get_state()
     binary = {name: b64encode(state.pop(name)).decode() for name in list(state) if isinstance(state[name], bytes)}
     return {"model": widget.model_id, "state": state, "binary": binary}
-
-
-def _application() -> Any:
-    from ipykernel.kernelapp import IPKernelApp
-
-    return IPKernelApp.instance()

@@ -25,8 +25,8 @@ from streamweave_lab.jupyter.display import keep_picture
 from streamweave_lab.jupyter.following import on_successor
 from streamweave_lab.jupyter.lab.kernel import add_widget
 from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, Origin, Tabular
-from streamweave_lab.platforms import in_kernel
 from streamweave_lab.platforms.background import Pauses, Wakeup, keep_working
+from streamweave_lab.platforms.hosts import in_kernel
 
 LEASE_SECONDS = 60.0
 """How long a view counts as visible after it last said so. A page that is closed says nothing."""

@@ -141,6 +141,6 @@ def widget_for(node: Any, origin: Origin, query: Query) -> TableWidget:
     run = origin.run()
     widgets = {} if run is None or origin.ended else _WIDGETS.setdefault(run, {})
     widget = widgets.get((node.name, query))
-    if widget is None or widget.comm is None:  # a closed widget has no comm
+    if widget is None or not widget._can_be_shown_again:
         widget = widgets[node.name, query] = TableWidget(node, origin, query)
     return widget

@@ -22,7 +22,7 @@ from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.lab.pictures import MARK
 from streamweave_lab.jupyter.trace.scene import AFTER, Scene, arrange
 from streamweave_lab.jupyter.trace.still import still_html
-from streamweave_lab.platforms import in_kernel
+from streamweave_lab.platforms.hosts import in_kernel
 
 _PAGE = """<!DOCTYPE html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>{title}</title>

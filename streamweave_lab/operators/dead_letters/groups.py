@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from streamweave_lab.platforms.hosts import styled
 from streamweave_lab.showing import how_many, html_table, instant, printable_line, text_table
 
 
@@ -45,6 +46,7 @@ class Letters:
     def __repr__(self) -> str:
         return text_table(*self._table())
 
+    @styled
     def _repr_html_(self) -> str:
         return html_table(*self._table())
 

@@ -84,7 +84,7 @@ class DeadLetters(Sink[Failure[Any]], Tabular, HasTables, Divisible):
 
     def _repr_mimebundle_(self, **_: Any) -> Any:
         if self._table_origin is None:  # a drawing
-            return None
+            return {"text/plain": repr(self)}  # marimo fails on None
         groups = self.groups()
         return {"text/plain": repr(groups), "text/html": groups._repr_html_()}
 

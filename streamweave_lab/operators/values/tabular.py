@@ -212,7 +212,7 @@ class Tabular:
 
     def _repr_mimebundle_(self, **_: Any) -> Any:
         if self._table_origin is None or hasattr(self, "_repr_html_"):  # a drawing, or a subclass with its own HTML
-            return None
+            return {"text/plain": repr(self)}  # marimo fails on None
         data, metadata = Tabular.table(self)._repr_mimebundle_()
         return data | {"text/plain": repr(self)}, metadata
 

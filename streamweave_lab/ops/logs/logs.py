@@ -37,7 +37,7 @@ from streamweave_lab.ops.logs.settings import (
 )
 from streamweave_lab.ops.logs.sinks import Sink, Stream, open_sink
 from streamweave_lab.ops.logs.writer import ROOM, Writer
-from streamweave_lab.platforms import in_kernel
+from streamweave_lab.platforms.hosts import in_kernel
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import EventStatus
 

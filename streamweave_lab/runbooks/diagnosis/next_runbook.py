@@ -18,6 +18,7 @@ from tempfile import mkdtemp
 
 from streamweave_lab.jupyter.lab.copies import copy_all, read
 from streamweave_lab.jupyter.lab.quickstart import find as find_quickstart_notebook
+from streamweave_lab.platforms.hosts import styled
 from streamweave_lab.runbooks.diagnosis.findings import Diagnosis
 
 _PATH_PARAMETERS = ("token_file", "ca_file", "store")
@@ -32,6 +33,7 @@ class Link:
     def __repr__(self) -> str:
         return f"Open {self.path.as_posix()}"
 
+    @styled
     def _repr_html_(self) -> str:
         return f'Open the runbook <a href="{escape(self.path.as_posix())}">{escape(self.path.stem)}</a>.'
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.extras import needing
+from streamweave_lab.platforms.hosts import styled
 from streamweave_lab.showing import cut_to, did_you_mean, html_table, some_of, text_table
 
 if TYPE_CHECKING:
@@ -143,6 +144,7 @@ class Description:
     def __repr__(self) -> str:
         return text_table(*self._table())
 
+    @styled
     def _repr_html_(self) -> str:
         return html_table(*self._table())
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from streamweave_lab.platforms.hosts import styled
 from streamweave_lab.showing import html_table, text_table
 from streamweave_lab.status.data.description import share_text
 
@@ -39,6 +40,7 @@ class HotKeys:
     def __repr__(self) -> str:
         return text_table(*self._table())
 
+    @styled
     def _repr_html_(self) -> str:
         return html_table(*self._table())
 

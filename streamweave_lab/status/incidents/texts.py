@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from streamweave_lab.platforms.hosts import styled
 from streamweave_lab.showing import duration, how_many, html_table, instant, printable_line, some_of, text_table
 from streamweave_lab.status.incidents.incident import IncidentStatus, Mute
 
@@ -25,6 +26,7 @@ class Incidents(Sequence[IncidentStatus]):
     def __repr__(self) -> str:
         return text_table(*self._table())
 
+    @styled
     def _repr_html_(self) -> str:
         return html_table(*self._table())
 

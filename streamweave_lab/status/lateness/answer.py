@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from html import escape
 from math import ceil, floor
 
+from streamweave_lab.platforms.hosts import styled
 from streamweave_lab.showing import instant, printable, printable_line
 from streamweave_lab.status.lateness.figures import LateItem
 
@@ -157,6 +158,7 @@ class Lateness:
 
     __repr__ = __str__
 
+    @styled
     def _repr_html_(self) -> str:
         parts = [f"<p>{escape(self.sentence)}</p>"]
         if self.rows:

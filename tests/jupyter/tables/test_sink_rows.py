@@ -142,7 +142,7 @@ def test_a_wrong_argument_is_named_with_its_node(wrong: dict[str, Any]) -> None:
 
 
 def test_a_drawing_has_no_table() -> None:
-    assert sw.Count("t")._repr_mimebundle_() is None
+    assert sw.Count("t")._repr_mimebundle_() == {"text/plain": repr(sw.Count("t"))}
     with pytest.raises(NotRunningError):
         sw.Count("t").table()
 

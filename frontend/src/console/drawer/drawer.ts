@@ -2,6 +2,7 @@
 
 import "./drawer.css";
 import { MOST_LINES, rateChart } from "../../shared/chart.js";
+import { focusedElement } from "../../shared/shadow.js";
 import { watchVisibility } from "../../shared/visibility.js";
 import { endText } from "../nodes/servers.js";
 import {
@@ -96,7 +97,7 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
       const opens = current !== null && current !== opened;
       opened = current;
       sheet = null;
-      const focused = document.activeElement as HTMLElement | null;
+      const focused = focusedElement() as HTMLElement | null;
       const isFromInside = element.contains(focused);
       if (isFromInside)
         element.focus({ preventScroll: true }); // the link that has the focus is about to go

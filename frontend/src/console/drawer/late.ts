@@ -1,5 +1,6 @@
 // The section Late: how late items come, and which lag would keep them. status/lateness/answer.py describes the answer.
 
+import { selectionAt } from "../../shared/shadow.js";
 import type { Lateness, LateRow } from "../run/generated_answers.js";
 import "./late.css";
 import { h, type Part, setStyle, setVisible } from "../parts/dom.js";
@@ -65,7 +66,7 @@ export function latePart(link: Link, index: number, selection: Selection): Part 
   const advice = adviceList(link, selection, isOwn);
   const element = h("div", { class: "sw-late" }, sentence, total, advice.element, table, samples);
   const onReply = ({ found, reason }: Reply<Lateness>) => {
-    const selection = getSelection();
+    const selection = selectionAt(element);
     if (selection?.isCollapsed === false && element.contains(selection.anchorNode)) return; // somebody copies
     write(
       sentence,

@@ -3,6 +3,7 @@
 //
 // `position: sticky` cannot do this, because each output of JupyterLab is a scroll container of its own.
 
+import { parentOf } from "../../shared/shadow.js";
 import { setAttribute, setStyle } from "../parts/dom.js";
 
 const GAP = 16; // pixels between the node and the drawer
@@ -35,7 +36,7 @@ export function topOf({ view, drawing, node, height }: Scene, mayBeAbove: boolea
 /** Return the part of the window that the ancestors of an element leave to be seen. */
 function viewOf(element: Element): Span {
   const view = { top: 0, bottom: innerHeight };
-  for (let each = element.parentElement; each && each !== document.body; each = each.parentElement) {
+  for (let each = parentOf(element); each && each !== document.body; each = parentOf(each)) {
     if (getComputedStyle(each).overflowY === "visible") continue;
     const { top, bottom } = each.getBoundingClientRect();
     view.top = Math.max(view.top, top);

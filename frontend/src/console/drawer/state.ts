@@ -1,5 +1,6 @@
 // The section State: what a node holds. status/node_contents.py describes the answer.
 
+import { focusedElement, selectionAt } from "../../shared/shadow.js";
 import type { KeyContents, NodeContents } from "../run/generated_answers.js";
 import "./state.css";
 import { button, h, type Part, setText, setVisible } from "../parts/dom.js";
@@ -83,8 +84,8 @@ export function statePart(link: Link, node: string, watch?: Watch): Part {
     if (found && found.key_count !== null) setVisible(input, true);
     const { keys = [], attributes = [] } = found ?? {};
     const text = JSON.stringify([keys, attributes]);
-    const selection = getSelection();
-    const isCopying = document.activeElement !== input && selection?.isCollapsed === false;
+    const selection = selectionAt(input);
+    const isCopying = focusedElement() !== input && selection?.isCollapsed === false;
     if (text === drawn) return;
     if (isCopying && list.contains(selection.anchorNode)) return;
     if (list.querySelector("button:hover, button:focus-visible")) return; // a new button would lose the click

@@ -1,5 +1,6 @@
 // Incidents, edits and runs in one list, newest first. A click on a row moves the whole console to that moment.
 
+import { selectionAt } from "../../shared/shadow.js";
 import { h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
 import { counted } from "../parts/format.js";
 import { joined, linkWriter, naming, type Words } from "../parts/names.js";
@@ -23,7 +24,8 @@ export function happeningList(link: Link, selection: Selection): Part {
     const time = h("button", { type: "button", "data-do": "visit", title: "Show the console as it was then" });
     const [label, sentence, facts] = [h("span"), h("span"), h("span", { class: "sw-soft" })];
     const onclick = ({ target }: MouseEvent) => {
-      if ((target as Element).closest(".sw-node-link, .sw-button") || !getSelection()?.isCollapsed) return;
+      if ((target as Element).closest(".sw-node-link, .sw-button") || !selectionAt(target as Element)?.isCollapsed)
+        return;
       chosen = shown.key;
       travel.toHappening(shown);
     };

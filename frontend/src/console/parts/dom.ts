@@ -77,7 +77,8 @@ function passSaveOn(event: KeyboardEvent, root: Element): void {
   if (keyCode !== KEY_CODE_OF_S) return;
   if (!ctrlKey && !metaKey) return;
   if (event.altKey || event.shiftKey) return;
-  const again = new KeyboardEvent("keydown", { key, code, keyCode, ctrlKey, metaKey, bubbles: true, cancelable: true });
+  const travel = { bubbles: true, cancelable: true, composed: true };
+  const again = new KeyboardEvent("keydown", { key, code, keyCode, ctrlKey, metaKey, ...travel });
   if (root.parentElement?.dispatchEvent(again) === false) event.preventDefault();
 }
 

@@ -1,6 +1,7 @@
 // A button that opens a menu. The menu is a popover, which lies above the page, so no output area can clip it.
 
 import "./menu.css";
+import { focusedElement } from "../../shared/shadow.js";
 import { h, setAttribute, setText } from "./dom.js";
 
 const GAP = 4; // pixels between the menu and its button, or the edge of the window
@@ -41,7 +42,7 @@ export function menu(label: string, items: MenuItem[]) {
   };
   // Without a place for the focus, the next key would reach the notebook.
   const close = () => {
-    if (list.contains(document.activeElement)) opener.focus({ preventScroll: true });
+    if (list.contains(focusedElement())) opener.focus({ preventScroll: true });
     if (isOpen()) list.hidePopover();
   };
 
@@ -58,7 +59,7 @@ export function menu(label: string, items: MenuItem[]) {
   });
   list.addEventListener("keydown", (event) => {
     if (event.key === "Escape" || event.key === "Tab") return close(); // Tab then goes on from the button
-    const to = indexAfter(event, items, rows.indexOf(document.activeElement as HTMLButtonElement));
+    const to = indexAfter(event, items, rows.indexOf(focusedElement() as HTMLButtonElement));
     if (to === undefined) return;
     event.preventDefault();
     rows.at(to)?.focus({ preventScroll: true });

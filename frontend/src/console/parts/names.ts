@@ -5,6 +5,7 @@
 //   write(element, naming(incident.sentence, [incident.node]));
 
 import "./names.css";
+import { focusedElement } from "../../shared/shadow.js";
 import type { Topology } from "../run/messages.js";
 import { nodeOf, portOf } from "../run/port_names.js";
 import { h, setText } from "./dom.js";
@@ -106,7 +107,7 @@ function fill(element: Element, texts: string[], makeLink: () => Element): void 
 
 function remove(child: ChildNode): void {
   // Without a place for the focus, the next key would reach the notebook.
-  if (child === document.activeElement)
+  if (child === focusedElement())
     child.parentElement?.closest<HTMLElement>(".sw-console")?.focus({ preventScroll: true });
   child.remove();
 }

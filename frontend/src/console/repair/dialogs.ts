@@ -1,6 +1,7 @@
 // The dialogs of a repair. They stand next to the button that has opened them, and take one request at a time.
 
 import "./repair.css";
+import { focusedElement } from "../../shared/shadow.js";
 import { copyable } from "../parts/copyable.js";
 import { button, type Child, h, setVisible } from "../parts/dom.js";
 import { sentenceOf } from "../run/findings.js";
@@ -46,7 +47,7 @@ export function repairButton(label: string, name: string, press: () => void, kin
 
 /** Show or hide a control. Without a place for the focus, the next key would reach the notebook. */
 export function offer(control: HTMLElement, isOffered: boolean): void {
-  if (!isOffered && control.contains(document.activeElement))
+  if (!isOffered && control.contains(focusedElement()))
     control.closest<HTMLElement>(".sw-console")?.focus({ preventScroll: true });
   setVisible(control, isOffered);
 }

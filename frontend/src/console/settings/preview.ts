@@ -1,6 +1,7 @@
 // What the entered values would do to the next items. engine/previewing/answer.py has the answer.
 
 import "./preview.css";
+import { focusedElement } from "../../shared/shadow.js";
 import { h, setVisible } from "../parts/dom.js";
 import { count, counted } from "../parts/format.js";
 import { repairButton } from "../repair/dialogs.js";
@@ -45,7 +46,7 @@ export function previewPart(editor: Editor) {
     const { trial } = editor;
     if (trial === drawn) return;
     drawn = trial;
-    const hadFocus = element.contains(document.activeElement);
+    const hadFocus = element.contains(focusedElement());
     const { preview, refusal, calls } = trial ?? {};
     said.textContent = preview?.summary ?? refusal ?? "Trying both versions on the next items. Nothing is written.";
     said.toggleAttribute("data-trouble", refusal !== undefined || preview?.complete === false);

@@ -1,6 +1,7 @@
 // The bar of a run that has a breakpoint: its place and condition, the item that it holds, and the ways on.
 
 import "./breakpoint.css";
+import { focusedElement } from "../../shared/shadow.js";
 import { button, h, optionalLine, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
 import { counted } from "../parts/format.js";
 import type { Store } from "../run/store.js";
@@ -41,7 +42,7 @@ export function breakpointBar(store: Store, dialogs: Dialogs): Part {
   const update = () => {
     const point = store.ended || store.gone ? null : store.live.breakpoint;
     // Without a place for the focus, the next key would reach the notebook.
-    if (!point && element.contains(document.activeElement))
+    if (!point && element.contains(focusedElement()))
       element.closest<HTMLElement>(".sw-console")?.focus({ preventScroll: true });
     setVisible(element, Boolean(point));
     if (!point) return;

@@ -1,5 +1,6 @@
 // The buttons, and the menu with the rare verbs. They act on the run as it is now, whichever moment is shown.
 
+import { focusedElement } from "../../shared/shadow.js";
 import { button, h, type Part, setAttribute, setText, setVisible } from "../parts/dom.js";
 import { type MenuItem, menu } from "../parts/menu.js";
 import type { Link } from "../run/link.js";
@@ -31,7 +32,7 @@ export function buttons(link: Link, store: Store, openSettings: () => void): But
   const element = h("div", { class: "sw-buttons", role: "group", "aria-label": "controls" }, ...row);
 
   const offer = (which: HTMLElement, shown: boolean, enabled = true) => {
-    const hasFocus = which === document.activeElement;
+    const hasFocus = which === focusedElement();
     // Without a place for the focus, the next key would reach the notebook.
     if (hasFocus && !(shown && enabled)) element.closest<HTMLElement>(".sw-console")?.focus({ preventScroll: true });
     setVisible(which, shown);

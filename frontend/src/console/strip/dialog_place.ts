@@ -1,6 +1,7 @@
 // A place for one dialog at a time, which also shows how far a request to the kernel has come.
 
 import "./dialogs.css";
+import { focusedElement } from "../../shared/shadow.js";
 import { button, type Child, h, setAttribute, setText } from "../parts/dom.js";
 import type { Link } from "../run/link.js";
 import type { Answer, Fields } from "../run/messages.js";
@@ -37,7 +38,7 @@ export class DialogPlace {
 
   protected open(title: string, ...content: Child[]) {
     this.live = this.withdraw = null;
-    const focused = document.activeElement as HTMLElement | null;
+    const focused = focusedElement() as HTMLElement | null;
     const within = this.place.contains(focused); // the focused element is about to go, and the focus must stay in the console
     if (!within) this.opener = focused?.closest(".sw-console") ? focused : null;
     const close = () => {
@@ -62,7 +63,7 @@ export class DialogPlace {
   protected ask(title: string, ...content: Child[]) {
     const opened = this.open(title, ...content);
     this.withdraw = () => {
-      if (opened.dialog.contains(document.activeElement)) opened.close();
+      if (opened.dialog.contains(focusedElement())) opened.close();
       else opened.dialog.remove();
       this.live = this.withdraw = null;
     };

@@ -1,5 +1,6 @@
 // The table of the tab Data. Its elements are reused, so that a new picture takes away no click and no focus.
 
+import { focusedElement } from "../../../shared/shadow.js";
 import { h, setAttribute, setLongText, setStyle, setText } from "../../parts/dom.js";
 import type { Fields } from "../../run/messages.js";
 
@@ -39,7 +40,7 @@ export function listOf<T>(element: HTMLElement, make: () => Shows<T>): Shows<T[]
   const show = (values: T[]) => {
     for (const gone of children.splice(values.length)) {
       // Without a place for the focus, the next key would reach the notebook.
-      if (gone.element.contains(document.activeElement)) element.closest<HTMLElement>("[tabindex]")?.focus();
+      if (gone.element.contains(focusedElement())) element.closest<HTMLElement>("[tabindex]")?.focus();
       gone.element.remove();
     }
     for (const [i, value] of values.entries()) {

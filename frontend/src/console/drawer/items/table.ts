@@ -1,6 +1,7 @@
 // A table of items, newest first, with a column for each field. A click on a row shows the whole item below it.
 
 import "./table.css";
+import { focusedElement, selectionAt } from "../../../shared/shadow.js";
 import { type Child, h, setAttribute, setStyle, setText, setVisible } from "../../parts/dom.js";
 import { bareTime, eventTime, isDate } from "../../parts/format.js";
 import {
@@ -130,7 +131,7 @@ export class ItemTable {
 
   /** Take the focus from a row that may go. Without a place for it, the next key would reach the notebook. */
   private keepFocus(): void {
-    if (this.body.contains(document.activeElement)) this.element.focus({ preventScroll: true });
+    if (this.body.contains(focusedElement())) this.element.focus({ preventScroll: true });
   }
 
   private fit(item: Item): void {
@@ -172,7 +173,8 @@ export class ItemTable {
     const opener = h("button", { type: "button", tabindex: -1, "aria-label": "Whole item", "aria-expanded": "false" });
     let whole: HTMLElement | null = null;
     const onclick = () => {
-      if (getSelection()?.isCollapsed === false && row.contains(getSelection()?.anchorNode ?? null)) return; // to copy
+      const selection = selectionAt(row);
+      if (selection?.isCollapsed === false && row.contains(selection.anchorNode)) return; // to copy
       this.onRead();
       whole?.remove();
       whole = whole ? null : h("tr", {}, h("td", { colspan: row.children.length }, wholeOf(item, this.wanted)));

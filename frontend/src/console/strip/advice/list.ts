@@ -26,7 +26,9 @@ export function adviceList(link: Link, selection: Selection, applies?: (row: Adv
   let pressed: Element | null = null;
   let isFinger = false;
 
-  const onPointer = ({ type, target, clientY, pointerType }: PointerEvent) => {
+  const onPointer = (event: PointerEvent) => {
+    const { type, clientY, pointerType } = event;
+    const [target] = event.composedPath(); // for the document, `target` is only the host of a shadow root
     isFinger = pointerType === "touch";
     const button = (target as Element).closest?.("button");
     if (type === "pointerdown") pressed = button;

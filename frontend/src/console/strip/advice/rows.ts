@@ -1,5 +1,6 @@
 // One row of advice: an offer with its button, and then what has come of it. jupyter/panels/advice_board.py sends them.
 
+import { focusedElement } from "../../../shared/shadow.js";
 import { copyable } from "../../parts/copyable.js";
 import { button, h, setAttribute, setText, setVisible } from "../../parts/dom.js";
 import { capital } from "../../parts/format.js";
@@ -85,7 +86,7 @@ export function rowView(link: Link, first: AdviceRow, write: Writer, redraw: () 
     const isOffer = next.stage === "offer";
     const isInForce = !["offer", "applying", "undone", "taken-back", "replaced"].includes(next.stage);
     const names = Object.keys(next.tuning).join(", ");
-    const focused = document.activeElement;
+    const focused = focusedElement();
     if (next.stage !== row.stage && next.stage !== "offer") refusal = "";
     row = next;
     setAttribute(element, "data-stage", row.stage);

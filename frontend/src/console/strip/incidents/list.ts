@@ -1,6 +1,7 @@
 // The incidents in the strip: the worst in two lines, which unfold into all open ones with their effects.
 
 import "./incidents.css";
+import { focusedElement } from "../../../shared/shadow.js";
 import { h, type Part, setAttribute } from "../../parts/dom.js";
 import { counted } from "../../parts/format.js";
 import { linkWriter } from "../../parts/names.js";
@@ -35,7 +36,7 @@ export function incidentList(link: Link, selection: Selection, showPlace: (name:
     update();
   };
   const update = () => {
-    const focused = document.activeElement;
+    const focused = focusedElement();
     const hadFocus = element.contains(focused);
     // The notice tells of missing news, and the header of a failure that has no panel.
     const isEndTold = store.summary.ending?.sentence && !failureOf(store);

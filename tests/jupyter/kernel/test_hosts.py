@@ -1,0 +1,149 @@
+"""One place knows the hosts of notebooks. What it does in real marimo is in tests/browser/test_marimo.py."""
+
+from __future__ import annotations
+
+import ast
+import re
+import sys
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from types import ModuleType, SimpleNamespace
+
+import pytest
+
+import streamweave_lab as sw
+from streamweave_lab.engine import registry
+from streamweave_lab.jupyter import extension, marimo_kernel
+from streamweave_lab.platforms import hosts, marimo
+from streamweave_lab.testing.loop import run_virtual
+
+PACKAGE = Path(sw.__file__).parent
+HOST = re.compile(r"(IPython|ipykernel|marimo|google\.colab|pyodide_kernel|get_ipython)(\.[\w.]*)?")
+MAY_NAME_A_HOST = {
+    "platforms/hosts.py",
+    "platforms/marimo.py",
+    "jupyter/old_kernels.py",  # mends ipykernel itself
+    "jupyter/magics.py",  # subclasses IPython's class
+    "graph/completion.py",  # returns IPython's classes
+    "extras.py",  # names packages to install
+    "cli/course/installs.py",  # reads the magics in the text of a cell
+}
+
+
+def hosts_named_in(code: str) -> set[str]:
+    names = set()
+    for part in ast.walk(ast.parse(code)):
+        names |= {getattr(part, field, None) for field in ("module", "name", "id", "value")}
+    return {name for name in names if isinstance(name, str) and HOST.fullmatch(name)}
+
+
+@pytest.mark.parametrize(
+    "code", ["import marimo", "from IPython.display import x", "get_ipython()", "'google.colab' in sys.modules"]
+)
+def test_a_check_for_a_host_is_found(code: str) -> None:
+    assert hosts_named_in(code)
+
+
+def test_only_one_place_asks_which_host_this_is() -> None:
+    texts = {file.relative_to(PACKAGE).as_posix(): file.read_text(encoding="utf-8") for file in PACKAGE.rglob("*.py")}
+    naming = {name for name, text in texts.items() if HOST.search(text) and hosts_named_in(text)}
+    assert naming - MAY_NAME_A_HOST == set()
+    del texts["jupyter/magics.py"]
+    assert [name for name, text in texts.items() if re.search(r"(?<!@styled\n)    def _repr_html_", text)] == []
+
+
+def test_widgets_look_for_the_focus_inside_shadow_roots() -> None:
+    files = [file for file in (PACKAGE.parent / "frontend/src").rglob("*.ts") if not file.name.endswith(".test.ts")]
+    assert [file.name for file in files if "document.activeElement" in file.read_text("utf-8")] == ["shadow.ts"]
+
+
+def test_half_imported_hosts_are_no_hosts(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("IPython.core.interactiveshell", "ipykernel.kernelapp", "marimo", "marimo._runtime.context.types"):
+        monkeypatch.setitem(sys.modules, name, ModuleType(name))
+    before = set(sys.modules)
+    assert not hosts.in_kernel()
+    assert not hosts.in_kernel_with_signals()
+    assert (hosts.cell_name("cell.py"), hosts.variables(), hosts.owning_cell()) == (None, None, None)
+    assert set(sys.modules) == before
+
+
+class Imitation:
+    """Stands in for marimo's contexts, on the thread that has made it."""
+
+    def __init__(self) -> None:
+        self._here = threading.local()
+
+    def safe_get_context(self) -> SimpleNamespace | None:
+        return getattr(self._here, "context", None)
+
+    def enter(self, mode: str) -> marimo.Session:
+        self._here.context = SimpleNamespace(session_mode=mode, parent=None, globals={}, cell_id=None)
+        session = marimo.marimo_session()
+        session.thread = threading.current_thread()
+        return session
+
+
+@pytest.fixture
+def imitation(monkeypatch: pytest.MonkeyPatch) -> Iterator[Imitation]:
+    monkeypatch.setitem(sys.modules, "marimo._runtime.context.types", made := Imitation())
+    monkeypatch.setattr(marimo.Session, "has_been_any", False)
+    monkeypatch.setattr(registry, "_RUNS", {})
+    monkeypatch.setattr(registry, "_OF_SESSIONS", {})
+    yield made
+    marimo.SESSIONS.clear()
+
+
+def on_other_thread(work) -> None:
+    thread = threading.Thread(target=work)
+    thread.start()
+    thread.join()
+
+
+@pytest.mark.parametrize("mode", ["edit", "run"])
+def test_another_thread_works_for_a_session_of_an_app_only_if_it_is_told(imitation: Imitation, mode: str) -> None:
+    session, seen = imitation.enter(mode), []
+
+    def look() -> None:
+        seen.append((hosts.in_kernel(), marimo.marimo_session()))
+
+    told = marimo.in_this_session(look)
+    on_other_thread(lambda: (told(), look()))
+    assert seen == [(True, session), (True, session if mode == "edit" else None)]
+
+
+def test_the_end_of_a_session_leaves_the_runs_of_another(imitation: Imitation) -> None:
+    async def main() -> None:
+        graph = sw.Graph("same", sw.Replay("numbers", range(1000), every=1) >> sw.Count("end"))
+        one, first = imitation.enter("run"), graph.start()
+        other, second = imitation.enter("run"), graph.start()
+        assert sw.runs() == {"same": second}
+        assert registry.active_runs() == [first, second]
+        await extension.end_runs(session=one)
+        assert registry.active_runs() == registry.active_runs(other) == [second]
+        registry.forget(one)
+        assert registry.newest_runs() == [second]
+        await second.stop()
+
+    run_virtual(main())
+
+
+@pytest.mark.parametrize(
+    ("own", "above", "is_stale", "ends"),
+    [
+        ("success", "success", False, True),
+        ("cancelled", "cancelled", False, True),  # by mo.stop
+        ("success", "success", True, False),
+        ("exception", "success", False, False),
+        ("cancelled", "exception", False, False),
+        ("deleted", "success", False, True),
+        ("no Python", "success", False, False),
+    ],
+)
+def test_a_run_outlives_its_cell_only_while_that_is_broken_or_stale(own, above, is_stale, ends) -> None:
+    cells = {"above": SimpleNamespace(run_result_status=above)}
+    if own not in ("deleted", "no Python"):
+        cells["own"] = SimpleNamespace(run_result_status=own, stale=is_stale)
+    kernel = SimpleNamespace(cell_metadata=[] if own == "deleted" else ["own"])
+    context = SimpleNamespace(graph=SimpleNamespace(cells=cells, ancestors=lambda _: {"above"}), _kernel=kernel)
+    assert marimo_kernel._is_settled(context, "own") is ends
