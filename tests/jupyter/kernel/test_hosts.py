@@ -9,6 +9,7 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 from types import ModuleType, SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -73,12 +74,14 @@ class Imitation:
 
     def __init__(self) -> None:
         self._here = threading.local()
+        self.items: list = []
 
     def safe_get_context(self) -> SimpleNamespace | None:
         return getattr(self._here, "context", None)
 
     def enter(self, mode: str) -> marimo.Session:
-        self._here.context = SimpleNamespace(session_mode=mode, parent=None, globals={}, cell_id=None)
+        self._here.context = SimpleNamespace(session_mode=mode, parent=None, globals={}, cell_id=None, stream=None)
+        self._here.context.cell_lifecycle_registry = SimpleNamespace(inject=lambda _, item: self.items.append(item))
         session = marimo.marimo_session()
         session.thread = threading.current_thread()
         return session
@@ -126,6 +129,56 @@ def test_the_end_of_a_session_leaves_the_runs_of_another(imitation: Imitation) -
         await second.stop()
 
     run_virtual(main())
+
+
+@pytest.mark.parametrize(("second_store", "left"), [("one.db", 1), ("other.db", 2)])
+def test_a_session_takes_over_only_a_run_of_the_same_store(imitation: Imitation, tmp_path, second_store, left) -> None:
+    async def main() -> None:
+        graph = sw.Graph("same", sw.Replay("numbers", range(1000), every=1) >> sw.Count("end"))
+        for store in ("one.db", second_store):
+            imitation.enter("run")
+            await graph.start(store=tmp_path / store, resume=True).started()
+        assert len(registry.active_runs()) == left
+        await extension.end_runs()
+
+    run_virtual(main())
+
+
+@pytest.mark.parametrize("mode", ["edit", "run"])
+def test_a_text_goes_to_the_cell_of_its_run_and_never_to_visitors(
+    imitation: Imitation, monkeypatch, capfd, mode
+) -> None:
+    private = Mock(execution_id_for=lambda _: None, CellChannel=str, AlertNotification=lambda *parts: parts)
+    for name in ("notification_utils", "notification", "context", "cell_output"):
+        monkeypatch.setitem(sys.modules, f"marimo._messaging.{name}", private)
+    under_cell, toast = private.CellNotificationUtils.broadcast_console_output, private.broadcast_notification
+    session = imitation.enter(mode)
+    session.context.cell_id = "start"
+    session.note_start("shop")
+    session.context.cell_id = "other"
+    hosts.say("shop", "early", is_warning=True)
+    assert all(item.dispose(deletion=True) for item in imitation.items)
+    hosts.say("shop", "<b>late</b>", is_warning=True)
+    hosts.say("shop", "no warning", is_warning=False)
+
+    toasts = [call.args[0][1] for call in toast.call_args_list]
+    if mode == "edit":
+        under_cell.assert_called_once_with("stderr", "text/plain", "early\n", "start", None, None)
+        assert toasts == ["&lt;b&gt;late&lt;/b&gt;"]
+    else:
+        under_cell.assert_not_called()
+        assert toasts == ["A run has failed or warns. The server's log has the details."] * 2
+    assert capfd.readouterr().err.endswith("<b>late</b>\nno warning\n")
+
+
+def test_marimo_gets_one_form_of_a_graph_and_tables_with_its_style(imitation: Imitation) -> None:
+    graph = sw.Graph("g", sw.Replay("numbers", [1]) >> sw.Count("end"))
+    explained = graph.run_to_end().explain()
+    plain = explained._repr_html_()
+    assert len(graph._repr_mimebundle_()) > 1
+    imitation.enter("run")
+    assert list(graph._repr_mimebundle_()) == ["text/html"]
+    assert explained._repr_html_() == f'<div class="markdown">{plain}</div>'
 
 
 @pytest.mark.parametrize(
