@@ -73,6 +73,7 @@ def test_a_text_is_the_same_instant_everywhere(text, date_format, instant, tmp_p
         ("2025-01-21+01:00", None, "2025-01-21"),
         ("2025-01-21T12:00:00+01:99", None, "01:99"),
         ("01/02/2025", None, "01/02/2025"),
+        ("21 Jan 2025 13:00 AM", None, "13:00 AM"),
         ("30 Feb 2025", None, "30 Feb"),
         ("21 Jan", "%d %b", "has no year"),
         ("1737460800", "%s", "from_epoch"),

@@ -66,6 +66,7 @@ def test_the_zone_follows_its_field_through_the_graph(steps, hour, kind):
         lambda: sw.Assign("a", at=lambda row: row["end"], hour=utc_hour(at)),
         lambda: sw.Map("m", dict) >> sw.Assign("a", hour=utc_hour(at)),
         lambda: sw.Assign("a", hour=utc_hour(sw.coalesce("at", "end"))),
+        lambda: sw.SetTime("t", "end", zone="UTC") >> sw.Assign("a", hour=utc_hour(sw.coalesce("at", "end"))),
         lambda: sw.Deduplicate("a", key=utc_hour(at), within="1h"),
     ],
 )
