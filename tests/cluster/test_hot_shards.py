@@ -69,6 +69,11 @@ def test_a_graph_that_redacts_shows_shares_without_keys():
     assert "ada@" not in str(run.explain()) + run.status().model_dump_json()
 
 
+def test_a_key_that_redact_reveals_is_shown():
+    run = counting(half("bot"), redact=lambda _, item: item.reveal()).run_to_end(shards=4)
+    assert run.status().hot_shards[0].keys[0].key == "'bot'"
+
+
 def test_a_key_stays_short_text_without_secrets():
     class Settings(sw.Config):
         password: SecretStr = SecretStr("hunter2-hunter2")

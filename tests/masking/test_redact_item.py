@@ -3,6 +3,7 @@
 from collections import OrderedDict, deque
 from copy import deepcopy
 from dataclasses import dataclass
+from datetime import date
 from threading import Lock
 from types import MappingProxyType, SimpleNamespace
 from typing import Any, NamedTuple
@@ -117,6 +118,7 @@ def test_an_object_of_any_class_is_copied_for_redact_if_it_can_be():
     item = SimpleNamespace(email="ann@")
     assert shown(item, lambda _, each: setattr(each, "email", "…") or each).email == "…"
     assert item.email == "ann@"
+    assert type(shown(sw.Count("ours"))) is sw.Count
     uncopied = {"lock": Lock(), "view": MappingProxyType({"x": 1})}
     assert shown(uncopied, lambda _, each: each) == uncopied
 
@@ -129,4 +131,5 @@ def test_endless_deep_and_long_items_show_less_and_never_more():
     assert shown(endless) == [SHOWN, "<not shown>"]
     assert shown(deep) == "<not shown: reading the item raised RecursionError>"
     assert shown([ROW] * 2001) == [SHOWN] * 1999 + ["<not shown>"] * 2
-    assert shown({"rows": [[ROW]] * 2001})["rows"][-1] == "<not shown>"
+    long = shown({"rows": [[ROW]] * 2001, "day": date.min})
+    assert (long["rows"][-1], long["day"]) == ("<not shown>", date.min)

@@ -12,4 +12,5 @@ def test_state_resumes_whose_function_has_defaults_with_the_names_of_secrets(ver
     unpack(version, "secret_names")
     run = graph_of(10).run_to_end(store="state.db", resume=True)
     assert [*run["out"].items.values()] == [sum(range(10))]
-    assert [event.message for event in run.status().events if event.level != "info"] == []
+    (resumed,) = (event.message for event in run.status().events if event.event == "run.changed")
+    assert "new code" not in resumed  # only Python 3.11, which wrote the sample, can compare its fingerprints

@@ -22,8 +22,9 @@ from streamweave_lab.cluster.exchange import Send
 from streamweave_lab.cluster.plan.keys import KEY_GROUPS, ShardFinder, text_of
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.errors import user_failure
-from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.grouping import totals
+from streamweave_lab.operators.contents.facts import Shown
+from streamweave_lab.showing import cut_to
 from streamweave_lab.status.document import HeavyKey, HotShard, Status
 
 if TYPE_CHECKING:
@@ -49,7 +50,7 @@ class _Key(NamedTuple):
     shard: int
     digest: int
     shown: str | None
-    """The key as text; None if the graph redacts its items, or if `undivided` is set."""
+    """The key as text; None if the graph's `redact` hides it, or if `undivided` is set."""
     undivided: str | None
     """The name of its type, if keys of that type cannot be told apart, and so all go to one shard."""
 
@@ -126,17 +127,17 @@ class SampledKeys(ShardFinder):
             keys[text] = key
         total = sum(shards.values())
         listed = {
-            _describe_key(shard, text, keys[text], texts): weight / total
+            _describe_key(shard, text, keys[text], self._node, texts): weight / total
             for (shard, text), weight in weights.items()
             if weight >= _LISTED_SHARE * total
         }
         return Summary(self._node, {shard: n / total for shard, n in shards.items()}, listed, len(keys))
 
 
-def _describe_key(shard: int, text: str, key: Any, texts: ItemTexts) -> _Key:
+def _describe_key(shard: int, text: str, key: Any, node: str, texts: ItemTexts) -> _Key:
     """Return a key in the form that may leave the worker. `text` is its `text_of`; `texts` masks secrets."""
-    # Keys are shown only with the default `redact`, `show_item`. A user's own is written for items, not for keys.
-    shown = texts.item("", key, _KEY_CHARACTERS) if texts.redact is show_item else None
+    allowed = texts.key(node, key) if Shown(node, texts.redact).reveals(key) else None
+    shown = allowed and cut_to(allowed, _KEY_CHARACTERS)
     parts = key if isinstance(key, tuple) else (key,)
     # `text_of` returns "?" for every key of a type that it cannot tell apart.
     undivided = next(

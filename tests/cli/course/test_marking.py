@@ -141,6 +141,7 @@ def test_the_rest_of_a_cell_runs_wherever_its_install_stands(cell):
         'hint = """\n!pip install a\npip install b\n"""',
         "%%writefile setup.sh\npip install a",
         "!ls install",
+        "if a:\n        b\n    !pip install c",
         "pip = 1  # pip install a",
         "get_ipython().system(install)",
         "def install(:\n  x = (\n y",
