@@ -41,7 +41,10 @@ def timestamps(column: Any, zone: tzinfo | None = None) -> list[Any]:
         return _by_pyarrow(column)
     if zone is None and kind.tz is not None:
         # `as_py` imports pandas, so UTC does without it.
-        zone = pa.lib.string_to_tzinfo("UTC") if kind.tz == "UTC" else pa.scalar(0, kind).as_py().tzinfo
+        try:
+            zone = pa.lib.string_to_tzinfo("UTC") if kind.tz == "UTC" else pa.scalar(0, kind).as_py().tzinfo
+        except KeyError:  # from pytz, which older versions of pyarrow ask first
+            raise ValueError(f"the time zone {kind.tz!r} is not known") from None
     if kind.tz in (None, "UTC"):
         epoch = UTC_EPOCH.replace(tzinfo=zone)
         return [None if each is None else epoch + each for each in _since_epoch(column)]

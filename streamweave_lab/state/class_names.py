@@ -147,6 +147,7 @@ FIRST_NAMES: Final = {
     "graph.items.iterators:TooManyItemsError": "streamweave_lab.graph.items.iterators:TooManyItemsError",
     "graph.fields.expressions:When": "streamweave_lab.graph.fields.expressions:When",
     "graph.fields.expressions:coalesce": "streamweave_lab.graph.fields.expressions:coalesce",
+    "graph.fields.expressions:from_epoch": "streamweave_lab.graph.fields.expressions:from_epoch",
     "graph.fields.expressions:lit": "streamweave_lab.graph.fields.expressions:lit",
     "graph.fields.expressions:when": "streamweave_lab.graph.fields.expressions:when",
     "graph.fields.namespaces:ListMethods": "streamweave_lab.graph.fields.namespaces:ListMethods",

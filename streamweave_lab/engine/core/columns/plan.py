@@ -16,6 +16,7 @@ from importlib import import_module
 from typing import Any, Literal, cast
 
 from streamweave_lab.engine.core.channel import Channel, Entry
+from streamweave_lab.extras import too_old
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, facts_of, overridden_hooks
 from streamweave_lab.graph.fields.times import named_time_of
@@ -228,9 +229,11 @@ def _why_rows(source: Source[Any], wanted: Wanted) -> str | None:
 
 
 def _missing_library() -> str | None:
-    """Return a text if a library that columns need is not installed; otherwise None."""
+    """Return a text if a library that columns need is not installed, or too old; otherwise None."""
     try:
         import_module("streamweave_lab.columns.times")
     except ImportError as error:
         return f'{error.name} cannot be imported; it comes with the extra "tables"'
-    return None
+    if hasattr(import_module("pyarrow"), "string_view"):  # the newest part that we use; metadata is slow to read
+        return None
+    return f"columns need {too_old('tables', ['pyarrow']) or 'a newer pyarrow'}"
