@@ -11,7 +11,7 @@ from ast import literal_eval
 
 _INSTALL = r"\b(?:pip[\d.]*|conda|(?:micro)?mamba|apt|apt-get)(?: [^\n;&|]*?)? (?:un)?install\b"
 _WITHOUT_PERCENT = re.compile(rf"(?m)^([ \t]*)(?={_INSTALL})(?=\S+ +[-\w])")
-"""The start of a line such as `pip install a`, which IPython takes for a magic."""
+"""The start of a line that calls an installer without % or !, which IPython takes for a magic."""
 _CALL = re.compile(r"(?m)^(.*?)get_ipython\(\)\.(system|getoutput|run_line_magic|run_cell_magic)(\(.*\))$")
 _OF_PYTHON = ("capture", "time", "timeit", "prun")
 _OF_SHELL = ("bash", "sh", "script", "system", "sx", "!", "cmd", "shell")

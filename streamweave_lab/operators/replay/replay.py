@@ -37,7 +37,6 @@ from streamweave_lab.graph.facts import Facts, has_own_code
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.items.event_time import to_seconds
-from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.on_columns import GivesColumns, Wanted
 from streamweave_lab.graph.port import O_co
 from streamweave_lab.graph.source import END, AsyncSource, Poll, Since, Source, Wait, ahead_of, lag_and_idle_after
@@ -144,6 +143,8 @@ class Replay(Source[O_co], GivesColumns):
 
     def _field_names(self) -> Collection[Any]:
         """Return the columns of a table, or the fields of the first item of a list."""
+        from streamweave_lab.graph.items.item_fields import fields_or_none  # it imports msgspec
+
         if isinstance(items := self._items, ReplayedTable):
             return items._names(items._prepared())
         return (fields_or_none(items[0]) if isinstance(items, list | tuple) and items else None) or ()
