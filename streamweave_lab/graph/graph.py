@@ -21,11 +21,11 @@ from streamweave_lab.graph.checks.settings import declarations_in
 from streamweave_lab.graph.checks.structure import check_drawing, check_start, show_graph_warnings
 from streamweave_lab.graph.checks.user_functions import check_callback
 from streamweave_lab.graph.drawing.shape import plain_text, shape_of, size_text
+from streamweave_lab.graph.fields.checked_cells import uses_apart_from_rules
 from streamweave_lab.graph.fields.declarations import why_name_is_taken
 from streamweave_lab.graph.fields.no_values import NoValue
 from streamweave_lab.graph.fields.settings import samples_in
 from streamweave_lab.graph.fields.source_zones import clock_binders
-from streamweave_lab.graph.fields.tracing import field_uses
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item, show_item
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import OwnNames
@@ -143,7 +143,7 @@ class Graph(OwnNames):
         # In `extended`, the graph has the membership of its original already.
         self._membership = membership_in(owner, parts, self._membership)
         self._declarations = declarations_in(self.nodes.values())  # of each `sw.setting`, by name
-        self._field_uses = field_uses(self.nodes.values(), self.edges, {})
+        self._field_uses = uses_apart_from_rules(self.nodes.values(), self.edges, {})
         self._clock_binders = clock_binders(self.nodes.values(), self.edges)
         self.supervise = supervision_in(parts) | as_supervisions("graph", name, self.nodes, supervise or {})
         self._quiet = as_quiet(name, self.nodes, quiet or {})
@@ -206,7 +206,7 @@ class Graph(OwnNames):
         if config is None or not self._declarations:
             return self._field_uses
         whole = self._whole or self
-        return field_uses(whole.nodes.values(), whole.edges, samples_in(config, self._declarations.values()))
+        return uses_apart_from_rules(whole.nodes.values(), whole.edges, samples_in(config, self._declarations.values()))
 
     # --- Run it ---
 

@@ -15,6 +15,7 @@ from streamweave_lab.config.tuning import checked_share
 from streamweave_lab.errors import BrokenRuleError, GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
+from streamweave_lab.graph.fields.checked_cells import RuleCells
 from streamweave_lab.graph.fields.expressions import Expression, lit
 from streamweave_lab.graph.fields.fields import absent_as_missing
 from streamweave_lab.graph.fields.picking import expression_of, predicate_of
@@ -22,7 +23,7 @@ from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_fun
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import with_times
 from streamweave_lab.graph.node import Node
-from streamweave_lab.graph.on_columns import NeedsRows, TakesColumns, items_at
+from streamweave_lab.graph.on_columns import InColumns, NeedsRows, TakesColumns, items_at
 from streamweave_lab.graph.operations.operand_uses import uses_of_inputs
 from streamweave_lab.graph.operations.text_tests import sought_texts
 from streamweave_lab.graph.port import In, Out, Passage, T
@@ -42,9 +43,17 @@ _STRICT_ALLOWANCE = 100
 class RuleListener:
     """The engine's side of an Expect. This base serves outside a run."""
 
-    def wants_broken(self) -> bool:
-        """Return whether the port `broken` is connected."""
+    def cells(self) -> RuleCells:
+        """Return how the rules read the cells of sources of texts, such as CSV files."""
+        return RuleCells({}, {})
+
+    def wants(self, port: str) -> bool:
+        """Return whether a port is connected."""
         return True
+
+    def watched(self, rule: str, function: Callable[[Any], Any]) -> Callable[[Any], Any]:
+        """Return what to call for a rule that is a function."""
+        return function
 
     def note(self, rule: str, items: Sequence[Any], broken: Sequence[int], outcomes: Mapping[int, Outcome]) -> None:
         """Count items, of which those at the indexes `broken` broke a rule. Columns come without `outcomes`."""
@@ -63,6 +72,10 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
     it. In an expression, a field that the item lacks is a missing value. Rules may also come as a dict, which allows
     any name: `sw.Expect("checks", {"strict": sw.col("mode") == "strict"})`.
 
+    Rules change no item. An expression reads the cell "01067" of a CSV file as a number for itself, and a cell that it
+    cannot read breaks it. A function gets a shallow copy of a dict. A rule that holds without testing anything gets one
+    warning: a constant, one that gives no truth value, and one that asks for a field which no item has.
+
     `at_least` is the share of items for which each rule must hold. If the recent share is clearly lower, the run has
     the finding "broken rule", and `verify` takes back a change that caused it. A script gets one warning, also if the
     share of all its items is too low at the end. `run.status().node("checks").rules` has counts and examples.
@@ -71,6 +84,10 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
     `at_least`, it fails at the 101st such item in a span that allows 100, which is 10,000 items for 0.99; or when the
     input ends with too low a share. Such a node runs on one shard. After a resume it goes on counting for each rule
     that has kept its name. `run.tune` can change `at_least` unless the node is strict.
+
+    The port `valid` gets only the items that keep every rule. If it is connected, `out` may stay unconnected. If a rule
+    compares a column with a number or a date, and only nodes behind `valid` name it, a source that guesses its type
+    leaves a cell such as "abc" to the rule instead of refusing the line. A rule may be named `valid` too.
 
     The port `broken` may stay unconnected. For each rule that an item breaks, it gets a dict with the item's fields and
     the name in `rule`. Absent fields that rules read are None there. The item's own field `rule` becomes `rule_`, and
@@ -84,6 +101,7 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
     in_: In[T]
     out: Out[T]
     broken: Out[dict[str, Any]]
+    valid: Out[T]
 
     def __init__(
         self,
@@ -128,6 +146,7 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
             traits=("checks rules",),
             rules=tuple(self._rules),
             optional_ports=("broken",),
+            gate="valid",
         )
 
     def _bind_expressions(self, bind: Bind) -> None:
@@ -153,7 +172,8 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Check all rules, and send the items on."""
-        outcomes = {rule: self._unmet(rule, batch.items) for rule in self._rules}
+        read = self._listener().cells().rows(batch.items)
+        outcomes = {rule: self._unmet(rule, read) for rule in self._rules}
         broken = {rule: list(each) for rule, each in outcomes.items()}
         if self._fatal_error(broken) is None:
             self._count(batch.items, broken, outcomes)
@@ -172,16 +192,20 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
         expressions: Any = map(expression_of, self._rules.values())
         return frozenset(self._fields).difference(*map(_fields_with_values, expressions))
 
+    def _ports_with_columns(self) -> tuple[str, str]:
+        return ("out", "valid")
+
     def _take_columns(self, columns: Any, times: Any) -> None:
         from streamweave_lab.columns.derived import assigned
         from streamweave_lab.columns.evaluation import rows_unless
 
         broken = {}
+        read = _with_values(columns, self._listener().cells())
         for rule, predicate in self._rules.items():
             expression: Any = expression_of(predicate)
             names = columns.block.names if columns.block.has_dicts else None
             absent = {name: lit(None) for name in expression.fields if names and name not in names}
-            broken[rule] = rows_unless(expression, assigned(columns, absent) if absent else columns).tolist()
+            broken[rule] = rows_unless(expression, assigned(read, absent) if absent else read).tolist()
         if self._fatal_error(broken):
             raise NeedsRows("an item breaks a strict rule")
         self._count(columns, broken, {})
@@ -196,10 +220,17 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
     def _unmet(self, rule: str, items: Sequence[Any]) -> dict[int, Outcome]:
         """Return the outcome for each item that breaks a rule, by its index."""
         predicate = self._rules[rule]
+        if expression_of(predicate) is None:
+            predicate = self._listener().watched(rule, predicate)
+            items = [item.copy() if type(item) is dict else item for item in items]  # it may change what it gets
         unmet: dict[int, Outcome] = {}
+        equated = self._listener().cells().equated.get(rule, ())
         with absent_as_missing():
             for index, item in enumerate(items):
                 try:
+                    for name in equated:
+                        if type(item) is dict and type(item.get(name)) is str:
+                            raise ValueError(f"the text in {show(name, 80)} cannot be read as a value")
                     if (result := predicate(item)) is True:
                         continue
                     if type(result) in NOT_VALUES:
@@ -239,8 +270,12 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
             del past["positions"][:-_STRICT_ALLOWANCE]
             past["checked"] += len(items)
             past["broken"] += len(broken[rule])
-        self.send("out", items, times)
-        if any(broken.values()) and self._listener().wants_broken():
+        listener = self._listener()
+        if listener.wants("out"):
+            self.send("out", items, times)
+        if listener.wants("valid"):
+            self.send("valid", *_without(items, times, {index for each in broken.values() for index in each}))
+        if any(broken.values()) and listener.wants("broken"):
             pairs = sorted(((index, rule) for rule in broken for index in broken[rule]), key=lambda pair: pair[0])
             indexes, rules = zip(*pairs, strict=True)
             rows = [*map(self._broken_row, rules, items_at(items, indexes))]
@@ -261,6 +296,33 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
         if "rule" in fields:
             fields = {f"{name}_" if str(name).rstrip("_") == "rule" else name: value for name, value in fields.items()}
         return {"rule": rule, **fields}
+
+
+def _with_values(columns: Any, cells: RuleCells) -> Any:
+    """Do on columns what `RuleCells.rows` does. Raises: NeedsRows."""
+    from streamweave_lab.operators.frames.formats import with_cells
+
+    for name, reader in cells.readers.items():
+        if name in columns.names and (reader.wants_text or columns.block.has_texts(name)):
+            values = [*reader.values(texts := columns.cells([name])[name])]
+            if any(name in each for each in cells.equated.values()) and str in map(type, values):
+                raise NeedsRows(f"a rule cannot read some cells of {name!r}")
+            columns = columns if values == texts else with_cells(columns, name, values)
+    return columns
+
+
+def _without(items: Any, times: Any, indexes: set[int]) -> tuple[Any, Any]:
+    """Return the items and times of a batch, as lists or columns, but for some."""
+    if not indexes:
+        return items, times
+    if not isinstance(items, InColumns):
+        kept = [index for index in range(len(items)) if index not in indexes]
+        return items_at(items, kept), times and items_at(times, kept)
+    import numpy as np
+
+    columns: Any = items
+    places = np.delete(np.arange(len(columns)), [*indexes])
+    return columns.at(places), times and times.at(places)
 
 
 def _fields_with_values(expression: Expression, use: Use = Use.TRUTH) -> set[str]:

@@ -102,11 +102,14 @@ class RowTypes:
         self._given_types = given or {}
         self._empty_text_is_none = given is not None
         _check_given(self._given_types, self._names)
+        findings = self._other_files.findings
+        if findings.rules_convert():
+            uses = uses.with_rules or uses
         self._uses = uses
         self._guesses_by_use = types is None
         self._text_only = self._text_only_under(uses)
         """The columns that stay text because the graph needs no values in them."""
-        self.watch = TypeWatch(uses, self._other_files.findings, spelling.absent, NAME_THE_TYPES)
+        self.watch = TypeWatch(uses, findings, spelling.absent, NAME_THE_TYPES)
         self._index_by_name = {name: index for index, name in enumerate(names)}
         if self._guesses_by_use:
             self._types = None if self._text_only.issuperset(self._names) else "guess"
@@ -191,6 +194,7 @@ class RowTypes:
         """
         if not rows:
             return
+        self._learn_for_rules(rows)
         if self._types is None:
             self._learned = [[UNREAD, None, None]] * len(self._fields)
             self._set_watch(rows)
@@ -238,6 +242,17 @@ class RowTypes:
             later = zip_longest(*(self._later_cells.get(index, ()) for index in range(self._width)), fillvalue="")
             self.learn([*self._sample, *later])
         self._sample, self._later_cells = [], {}
+
+    def _learn_for_rules(self, rows: Sequence[Sequence[str]]) -> None:
+        """Note how the rules of an Expect shall read cells. That is learned apart, so that it changes no row."""
+        if (uses := self._uses.with_rules) is None or isinstance(self._types, type):
+            return
+        types, names = None if self._guesses_by_use else "guess", self._names[: self._width]
+        apart = RowTypes(types, names, self._spelling, added=self._added, given=self._given_types, uses=uses)
+        apart.learn(rows)
+        for name, learned in zip(self._names, apart._learned, strict=True):
+            if uses.of(name):
+                self._other_files.note_for_rules(name, *learned, prefer_point=self._spelling.prefer_point)
 
     def _guessed_kinds(self, columns: list[list[str]]) -> list[str]:
         """Return the kind of each column, given the cells of each."""
@@ -468,8 +483,10 @@ class RowTypes:
             try:
                 fields[column.field.name] = column.read(cells[column.index])
             except ValueError as error:
+                if column.is_guessed and column.field.name in self._uses.gated:
+                    fields[column.field.name] = str(cells[column.index])
                 # A missing value is no error if the field has a default.
-                if column.field.required or not isinstance(error, MissingError):
+                elif column.field.required or not isinstance(error, MissingError):
                     self.watch.note_refusal(column.field.name)
                     raise ValueError(self._refusal_message(column, cells, error)) from None
         return self._types(**fields) if isinstance(self._types, type) else fields

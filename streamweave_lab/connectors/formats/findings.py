@@ -77,6 +77,14 @@ class Findings:
         """
         return bool(self.known.setdefault("keeps spaces", "columns" in self.known))
 
+    def rules_convert(self) -> bool:
+        """Return whether the rules of an Expect count as uses of columns.
+
+        That is so for a run that an earlier release began, because its state and its outputs have the converted cells.
+        Call this before any column is guessed.
+        """
+        return bool(self.known.setdefault("rules convert", "kinds" in self.known))
+
     def keep_spaces(self) -> None:
         """Note that the spaces after delimiters stay for the rest of this run."""
         self.known["keeps spaces"] = True

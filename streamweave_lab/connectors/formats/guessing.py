@@ -198,10 +198,34 @@ _unproven_column = cache(partial(_lone_column, Spelling(prefer_point=False)))
 
 def clear_value(cell: str, use: Use) -> Any:
     """Return the number or time that a cell shows in every locale, or None for a missing one; else the cell itself."""
+    return _value_or_cell(_unproven_column(use), cell)
+
+
+def _value_or_cell(column: Column, cell: str) -> Any:
     try:
-        return _unproven_column(use).read(cell)
+        return column.read(cell)
     except ValueError:
         return cell
+
+
+def values_for_rules(source: object, options: Spelling, name: str, use: Use, cells: Sequence[str]) -> Sequence[Any]:
+    """Do `GivesTexts._values_for_rules`, by the options of a source and what its files have shown so far."""
+    findings = getattr(source, "_findings", None) or Findings()  # a source that does not run here has none
+    facts = {*findings.known.get("for rules", {}).get(name, ())}
+    if facts & {"str", UNREAD} and not use & (Use.CALCULATED | Use.JOINED):
+        return cells
+    marks, orders = facts & {".", ","}, facts & {"day", "month"}
+    spelling = options._replace(
+        decimal=options.decimal or (min(marks) if len(marks) == 1 else None),
+        prefer_point=len(marks) < 2 and "continental" not in facts,
+        day_first="day" in orders if len(orders) == 1 else None,
+    )
+    if facts & {"int", "float"}:
+        use |= Use.CALCULATED  # 01067 is a number too
+        numbers = Field("", "", float | None if "float" in facts else int | None)
+        with suppress(ValueError):  # this is only quicker
+            return Column(0, numbers, spelling, "guess", lambda: None, use).read_all(cells)
+    return [*map(partial(_value_or_cell, _lone_column(spelling, use)), cells)]
 
 
 def is_value(text: str) -> bool:

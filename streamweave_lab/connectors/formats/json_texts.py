@@ -7,7 +7,7 @@ calculates with them or orders them, and the first objects of the file show numb
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from decimal import Decimal
 from itertools import islice
 from typing import Any
@@ -15,7 +15,12 @@ from typing import Any
 from streamweave_lab.connectors.formats import cell_values
 from streamweave_lab.connectors.formats.columns import NUMBERS, Column, MissingError, Spelling, bare
 from streamweave_lab.connectors.formats.findings import NAME_THE_TYPES, Findings
-from streamweave_lab.connectors.formats.guessing import UsedTexts, given_types_problem, guess_among_strays
+from streamweave_lab.connectors.formats.guessing import (
+    UsedTexts,
+    given_types_problem,
+    guess_among_strays,
+    values_for_rules,
+)
 from streamweave_lab.connectors.formats.json_dates import DATE_KINDS, JSONDates
 from streamweave_lab.connectors.formats.record_types import Field, fields_of, is_model
 from streamweave_lab.errors import GraphError
@@ -48,6 +53,10 @@ class GivesJSON(GivesTexts):
     def _keeps_text(self, name: str) -> bool | None:
         """Return True, because no comparison or join makes a number of a key that the file has as text."""
         return True
+
+    def _values_for_rules(self, name: str, use: Use, cells: Sequence[str]) -> Sequence[Any]:
+        is_read = Use.CALCULATED in use and name not in self._given_types
+        return values_for_rules(self, self._spelling, name, use, cells) if is_read else cells
 
     def _converters(self: Any, types: Any) -> tuple[JSONDates, JSONTexts]:
         """Return the converters for one file."""

@@ -130,6 +130,16 @@ class TableFindings:
         firsts = self._add_facts("date orders", self.style + separator, ["day" if each else "month" for each in own])
         return {first == "day" for first in firsts}
 
+    def note_for_rules(
+        self, name: str, kind: str, decimal: str | None, day_first: bool | None, *, prefer_point: bool
+    ) -> None:
+        """Add what this file shows about a column that the rules of an Expect may read."""
+        order = {True: "day", False: "month", None: None}[day_first]
+        marks = ".," if decimal == "" else decimal or ""  # "" stands for proofs of both
+        self._add_facts(
+            "for rules", name, [*filter(None, (kind, order, *marks, "" if prefer_point else "continental"))]
+        )
+
     def kinds(self, own: Mapping[str, str]) -> dict[str, str]:
         """Add this file's guessed type names, such as "int", and return for each column the one that fits all files.
 

@@ -10,7 +10,7 @@ calls `_items_of_entries` there. An entry is a flat list of names and values, an
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -22,8 +22,9 @@ from typing_extensions import TypeVar
 from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connector_base.splits.reader import SplitReader
+from streamweave_lab.connectors.formats.columns import Spelling
 from streamweave_lab.connectors.formats.findings import Findings
-from streamweave_lab.connectors.formats.guessing import given_types_problem
+from streamweave_lab.connectors.formats.guessing import given_types_problem, values_for_rules
 from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource, OnGap
@@ -35,7 +36,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, named_time_of, time_function
-from streamweave_lab.graph.fields.uses import FieldUses, GivesTexts, Use
+from streamweave_lab.graph.fields.uses import ONLY_MISSING, FieldUses, GivesTexts, Use
 from streamweave_lab.showing import show
 
 T = TypeVar("T", default=Any)
@@ -147,6 +148,10 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
         super()._report()
         for event, message in self._findings.take_warnings():
             self.tell(event, message, "warning")
+
+    def _values_for_rules(self, name: str, use: Use, cells: Sequence[str]) -> Sequence[Any]:
+        is_text = use in ONLY_MISSING or self._keeps_text(name)
+        return cells if is_text else values_for_rules(self, Spelling(), name, use, cells)
 
     def _keeps_text(self, name: str) -> bool | None:
         """Return whether a field stays text whatever it holds; None if that depends on how later nodes use it."""

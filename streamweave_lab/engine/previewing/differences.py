@@ -59,7 +59,8 @@ def differing_nodes(old: Sent, new: Sent, sink: str | None = None) -> list[str]:
             name, port = edge.source.node.name, repr(edge.source)
             if name not in other.nodes:  # in the other version, its input passes as it is
                 inputs = (each.source for each in graph.edges if each.target.node.name == name)
-                expected = sum(digests.get(repr(each), 0) for each in inputs) if edge.source.name == "out" else 0
+                is_main = edge.source.name in ("out", facts_of(edge.source.node).gate)
+                expected = sum(digests.get(repr(each), 0) for each in inputs) if is_main else 0
             elif any(repr(each.source) == port for each in other.edges):
                 expected = others.get(port, 0)
             else:  # nobody listens there, so only what the port leads to can be compared
@@ -82,7 +83,7 @@ def _is_behind(graph: Graph, name: str, others: list[str]) -> bool:
 def changes_each_item(graphs: Iterable[Graph], name: str | None) -> bool:
     """Return whether a node sends one result for each item in both versions, so that results pair up by position."""
     facts = [facts_of(graph[name]) for graph in graphs if name in graph.nodes]
-    return bool(facts) and not any(each.drops or each.multiplies for each in facts)
+    return bool(facts) and not any(each.drops or each.gate or each.multiplies for each in facts)
 
 
 def compare(before: list[Any], after: list[Any], key: Sequence[str], *, by_position: bool) -> dict[str, list[Any]]:

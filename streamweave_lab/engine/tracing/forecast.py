@@ -36,7 +36,8 @@ def forecast(core: TracedCore, call: NodeRunner, length_of: Callable[[str], int 
         )
     items = _most_items(core, call, lengths)
     # A later node that drops items may be a Take, which stops the sources.
-    may_be_fewer = any(each.facts.drops or each.outs.get("error") for each in core.runners if each is not call)
+    others = (each for each in core.runners if each is not call)
+    may_be_fewer = any(each.facts.drops or each.outs.get("error") or each.outs.get(each.facts.gate) for each in others)
     is_exact = len(core.sources) == 1 and None not in lengths.values() and not steps and not may_be_fewer
     calls = ceil(items / size)
     bound = "" if is_exact else "at most "

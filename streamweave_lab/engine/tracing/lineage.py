@@ -432,7 +432,8 @@ def unused_text(node: Any) -> tuple[str, str]:
     unused = f"{node.name} sent nothing that was made of it"
     if {"stopped", "failure"} & node._outbox.dropped_by.keys():
         return "unused", f"{unused}, and has lost items in a failure"
-    reason = facts_of(node).drops
+    facts = facts_of(node)
+    reason = "kept it back, because it breaks a rule" if facts.gate else facts.drops
     if not reason or node.holds or overridden_hooks(node):
         return "unused", unused
     return "dropped", f"{node.name} {reason}"

@@ -32,9 +32,12 @@ OPTIONAL_OUTPUTS = {"error", "late", "left_only", "right_only", "excess"}
 """Output ports that need no edge. Items that leave there are failures, or are dropped on purpose and counted."""
 
 
-def is_optional(node: Node, port: str) -> bool:
-    """Return whether an output of a node needs no edge."""
-    return port in OPTIONAL_OUTPUTS or port in declared_facts(node).optional_ports
+def is_optional(node: Node, port: str, edges: Iterable[Edge]) -> bool:
+    """Return whether an output of a node needs no edge, given the edges that are drawn."""
+    facts = declared_facts(node)
+    if port == "out":
+        return any(edge.source.node is node and edge.source.name == facts.gate for edge in edges)
+    return port in OPTIONAL_OUTPUTS or port in (*facts.optional_ports, facts.gate)
 
 
 class WarnsAboutGraph:
@@ -152,7 +155,7 @@ def _unconnected_ports(nodes: list[Node], edges: tuple[Edge, ...]) -> Iterator[s
                 hint = ", or derive its class from sw.Node, because a Step always has `in`" if unneeded else ""
                 yield f"nothing leads to {node.name}.{port}; draw an edge to it{hint}"
         for port in node.outputs:
-            if (node, port) not in connected_outputs and not is_optional(node, port):
+            if (node, port) not in connected_outputs and not is_optional(node, port, edges):
                 yield (
                     f"{node.name}.{port} leads nowhere, so its items would be lost; "
                     f"draw an edge from it to a step or a sink"

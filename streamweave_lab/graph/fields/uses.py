@@ -81,6 +81,10 @@ class FieldUses:
     """By node: the fields of its expressions that are cells."""
     hidden: Mapping[str, HiddenCells] = field(default_factory=dict)
     """By node: the cells that it gets as text because of a function."""
+    with_rules: FieldUses | None = None
+    """The uses if the rules of each Expect counted too; None without one. They decide only how rules read cells."""
+    gated: frozenset[str] = frozenset()
+    """The fields in which a cell may stay text if it cannot be read, because an Expect keeps it from their users."""
 
     def of(self, name: str) -> Use:
         """Return the uses of a field."""
@@ -118,7 +122,9 @@ class FieldUses:
 
     def changed(self, change: Callable[[FieldUses], FieldUses]) -> FieldUses:
         """Return these uses after a change, which is also made in each view."""
-        return replace(change(self), views=tuple(replace(view, uses=change(view.uses)) for view in self.views))
+        views = tuple(replace(view, uses=change(view.uses)) for view in self.views)
+        with_rules = self.with_rules and self.with_rules.changed(change)
+        return replace(change(self), views=views, with_rules=with_rules, gated=self.gated)
 
     def without_side_effects(self, settled: Collection[str]) -> FieldUses:
         """Return these uses without those that convert cells in passing, as a Select or a test for missing values does.
@@ -215,6 +221,10 @@ class GivesTexts:
     def _cell_converter(self) -> Callable[[str, Use], Any] | None:
         """Return the function that gives a single cell its value, if the uses decide which columns stay text."""
         return None
+
+    def _values_for_rules(self, name: str, use: Use, cells: Sequence[str]) -> Sequence[Any]:
+        """Return what the cells of a column mean to a rule of an Expect. One that cannot be read stays as it is."""
+        return cells
 
 
 def use_of_time(named: NamedTime) -> Use:

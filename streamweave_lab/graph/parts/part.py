@@ -208,7 +208,9 @@ class Part(Inlet[I_contra], Outlet[O_co]):
 
     def _tail(self) -> Side:
         needed = [
-            port for name, port in self.outputs.items() if not is_optional(port.ends[0].node, name.rpartition(".")[2])
+            port
+            for name, port in self.outputs.items()
+            if not is_optional(port.ends[0].node, name.rpartition(".")[2], self.edges)
         ]
         ports = [self.outputs["out"]] if "out" in self.outputs else needed
         if not ports:

@@ -13,7 +13,9 @@ from keyword import iskeyword
 from typing import TYPE_CHECKING, Any, Literal
 
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.checks.structure import is_optional
 from streamweave_lab.graph.declared_ports import attribute_of
+from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Inlet, Outlet, Port, Side
 
@@ -65,9 +67,12 @@ def ends_by_name(part: Part, direction: Direction, declared: Mapping[str, Any] |
         raise GraphError(f'part {part.name!r}: {direction}= takes a dict, such as {{"orders": node}}, not {declared!r}')
     ports = {name: _declared_ends(part, direction, name, given) for name, given in (declared or {}).items()}
     open_ports = _open_ports(part, direction, taken=[end for ends in ports.values() for end in ends])
-    uses = Counter([*ports, *(name for _, name, _ in open_ports)])
+    uses = Counter([*ports, *(name for _, name, ends in open_ports if not _is_spare(part, name, ends[0]))])
     for member, name, ends in open_ports:
-        if direction == "outputs" and name in GATHERED:
+        if _is_spare(part, name, ends[0]):
+            is_free = name != "out" and sum(name == each for _, each, _ in open_ports) == 1 and name not in ports
+            ports[name if is_free else repr(ends[0])] = ends
+        elif direction == "outputs" and name in GATHERED:
             if name not in (declared or {}):
                 ports[name] = (*ports.get(name, ()), *ends)
         elif uses[name] == 1:
@@ -77,6 +82,12 @@ def ends_by_name(part: Part, direction: Direction, declared: Mapping[str, Any] |
         else:
             ports[repr(ends[0])] = ends
     return ports
+
+
+def _is_spare(part: Part, name: str, end: Port) -> bool:
+    """Return whether an open port is a gate, or the `out` beside a gate in use. These take no other port's name."""
+    is_own = name in (end.name, repr(end)) and end.name in ("out", declared_facts(end.node).gate)
+    return is_own and is_optional(end.node, end.name, part.edges)
 
 
 def _open_ports(part: Part, direction: Direction, taken: Iterable[Port]) -> list[tuple[str, str, Ends]]:

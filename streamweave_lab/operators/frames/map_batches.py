@@ -19,6 +19,7 @@ from streamweave_lab.graph.fields.picking import is_named
 from streamweave_lab.graph.items.stopping import stopper_of
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns, items_at, times_of_results
+from streamweave_lab.installation import install_command
 from streamweave_lab.operators.function_base import FunctionNode
 from streamweave_lab.showing import show
 
@@ -82,8 +83,10 @@ class MapBatches(Step[Any, dict[str, Any]], FunctionNode, TakesColumns):
         if type(batch) is not int or batch < 1:
             raise GraphError(f"{self!r}: batch must be a whole number of at least 1, not {show(batch, 80)}")
         if format != "arrow" and find_spec(format) is None:
-            raise GraphError(f'{self!r} needs the package {format}; install it, or give format="arrow"')
-        with needing("MapBatches", "tables"):
+            raise GraphError(
+                f'{self!r} needs the package {format}; give format="arrow", or run: {install_command(format)}'
+            )
+        with needing("MapBatches", "tables", "numpy", "pyarrow"):
             import_module("streamweave_lab.operators.frames.calls")
         self.format = format
         self.batch = batch

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, tzinfo
 from ipaddress import ip_address
@@ -23,14 +23,15 @@ from streamweave_lab.connectors.files.file_kinds import reader_hint
 from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.syslog_years import LogYears
+from streamweave_lab.connectors.formats.columns import Spelling
 from streamweave_lab.connectors.formats.encodings import GuessingParser
-from streamweave_lab.connectors.formats.guessing import UsedTexts
+from streamweave_lab.connectors.formats.guessing import UsedTexts, values_for_rules
 from streamweave_lab.connectors.formats.record_types import with_added
 from streamweave_lab.connectors.formats.text_parser import BadText, TextParser
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
-from streamweave_lab.graph.fields.uses import GivesTexts
+from streamweave_lab.graph.fields.uses import GivesTexts, Use
 
 Entry = dict[str, Any]
 
@@ -84,6 +85,9 @@ class Logfmt(FileSource[Entry], GivesTexts):
         return _LogfmtParser(
             UsedTexts(self._uses, self._findings, "convert it in a Map behind the source"), guess=not self.encoding
         )
+
+    def _values_for_rules(self, name: str, use: Use, cells: Sequence[str]) -> Sequence[Any]:
+        return values_for_rules(self, Spelling(), name, use, cells)
 
 
 class _LogfmtParser(_LogParser):

@@ -22,7 +22,7 @@ from streamweave_lab.connectors.formats.columns import bare
 from streamweave_lab.connectors.formats.csv.parser import CSVOptions, CSVParser
 from streamweave_lab.connectors.formats.csv.plain_cells import types_problem
 from streamweave_lab.connectors.formats.encodings import GuessingParser
-from streamweave_lab.connectors.formats.guessing import clear_value, given_types_problem
+from streamweave_lab.connectors.formats.guessing import clear_value, given_types_problem, values_for_rules
 from streamweave_lab.connectors.formats.headers import HeaderOptions
 from streamweave_lab.connectors.formats.json_dates import expects_dates
 from streamweave_lab.connectors.formats.json_lines_parser import JSONLinesParser
@@ -329,6 +329,10 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         if options.types is None:
             return CellOrigin(self.name, has_empty_texts=not uses.needs_missing(name))
         return CellOrigin(self.name, has_empty_texts=options.given_types is None)
+
+    def _values_for_rules(self, name: str, use: Use, cells: Sequence[str]) -> Sequence[Any]:
+        spelling = self._csv_options.spelling
+        return cells if self._keeps_text(name) else values_for_rules(self, spelling, name, use, cells)
 
     def _cell_converter(self) -> Callable[[str, Use], Any] | None:
         return clear_value if self._csv_options.types is None and not self._wants_texts else None

@@ -25,7 +25,7 @@ from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.read.sheet_rows import SheetRows, texts_of
 from streamweave_lab.connectors.formats.cell_values import is_continental
 from streamweave_lab.connectors.formats.column_types import Spelling
-from streamweave_lab.connectors.formats.guessing import given_types_problem
+from streamweave_lab.connectors.formats.guessing import given_types_problem, values_for_rules
 from streamweave_lab.connectors.formats.headers import HeaderOptions, as_named, find_header, trimmed
 from streamweave_lab.connectors.formats.json_dates import expects_dates
 from streamweave_lab.connectors.formats.record_types import check_types, field_names
@@ -35,7 +35,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, named_time_of
-from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts
+from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts, Use
 from streamweave_lab.graph.items.date_formats import check_date_format
 
 _SAMPLE_ROWS = 200
@@ -136,6 +136,9 @@ class XLSX(RecordSource, GivesTexts):
     def _keeps_text(self, name: str) -> bool | None:
         """Return whether the options say that a column stays text. No option of this source does."""
         return False
+
+    def _values_for_rules(self, name: str, use: Use, cells: Sequence[str]) -> Sequence[Any]:
+        return values_for_rules(self, self._spelling, name, use, cells)
 
     def _cell_origin(self, name: str, uses: FieldUses) -> CellOrigin | None:
         if isinstance(self.types, type) or name in (self._given_types or ()):  # the user has said what the cells are
