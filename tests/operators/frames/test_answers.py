@@ -1,5 +1,6 @@
 """A MapBatches delivers what its function answers for a table, or says why not."""
 
+import asyncio
 import json
 from collections import OrderedDict
 
@@ -64,6 +65,8 @@ def failing_twice():
     calls = []
 
     def step(frame):
+        if len(frame) == 1:
+            return frame
         calls.append(len(frame))
         return 1 / 0 if len(calls) in (1, 5) else frame
 
@@ -74,6 +77,16 @@ def test_an_error_that_does_not_come_again_gets_one_warning():
     with pytest.warns(RuntimeWarning, match="step: its function raised ZeroDivisionError, and then") as caught:
         assert graph(DAYS, failing_twice(), batch=16).run_to_end()["out"].items == DAYS
     assert len(caught) == 1
+
+
+@pytest.mark.filterwarnings("ignore::RuntimeWarning")
+def test_the_thread_of_a_started_run_leaves_that_warning_too():
+    async def main():
+        run = graph(DAYS * 9, failing_twice()).start()
+        await run.done()
+        return [each.event for each in run.events if each.level == "warning"]
+
+    assert asyncio.run(main()) == ["data.error_vanished"]
 
 
 def test_nested_values_reach_pandas_and_leave_it_as_they_were():
@@ -123,6 +136,12 @@ SALES = [{"at": 10 * n, "shop": "a", "amount": amount} for n, amount in enumerat
 def test_a_function_that_sorts_timed_rows_is_refused(form, library, f):
     run = graph(form(SALES), f, time="at", format=library).run_to_end()
     assert ["another order" in str(each.error) for each in run["bad"].items] == [True] * len(SALES)
+
+
+def test_values_of_one_column_may_turn_into_each_other():
+    rows = [{"at": n, "flag": n % 2 == 0} for n in range(20)]
+    run = graph(rows, lambda frame: ~frame[["flag"]], time="at").run_to_end()
+    assert run["out"].items == [{"flag": not row["flag"]} for row in rows]
 
 
 def test_a_function_that_sorts_and_changes_the_values_gets_a_warning():

@@ -38,6 +38,7 @@ from streamweave_lab.connectors.files.read.resharding import redistribute_states
 from streamweave_lab.connectors.files.read.still_there import what_is_missing
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.formats.findings import Findings
+from streamweave_lab.connectors.formats.record_types import fields_of
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.code.origins import is_package_module
@@ -140,7 +141,15 @@ class FileSourceBase(InSplits[T], Divisible):
             inputs=lambda: [place for place in self._places if isinstance(place, Path) and not is_pipe(place)],
             reads_pipe=lambda: any(map(is_pipe, self._places)),
             limits=lambda: self._reader.limits if self._reader else (),
+            field_names=self._field_names,
         )
+
+    def _field_names(self) -> list[str]:
+        """Return the columns of the first table that was opened, or the fields of the class in `types=`."""
+        types = getattr(getattr(self, "_csv_options", self), "types", getattr(self, "_types", None))
+        if isinstance(types, type):
+            return [field.name for field in fields_of(types)]
+        return [*self._findings.known.get("columns", ("", ()))[1]] if hasattr(self, "_findings") else []
 
     @property
     def _files(self) -> FileSet:

@@ -43,6 +43,11 @@ class FramesRunner(WorkersRunner):
             self.node._calls.is_stopped = True
         super().cancel()
 
+    def on_batch_done(self, queue: WorkerQueue, work: WorkBatch) -> None:
+        """Also report the warnings that the thread has left."""
+        self.node._report_doubts()
+        super().on_batch_done(queue, work)
+
     def _abandon_worker(self, queue: WorkerQueue) -> None:
         """Also keep its thread from making further calls, and from changing what the next thread uses."""
         super()._abandon_worker(queue)

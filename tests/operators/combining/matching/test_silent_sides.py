@@ -1,11 +1,14 @@
 """A flat join has the columns of pandas also if one side sends nothing."""
 
+from dataclasses import make_dataclass
+
 import pandas as pd
 import polars as pl
 import pyarrow as pa
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.connectors import CSV, Parquet
 
 LEFT = pd.DataFrame({"at": [1], "id": [1], "amount": [5], "who": ["a"]})
 RIGHT = pd.DataFrame({"at": [2, 3], "id": [2, 3], "amount": [7, 8]})
@@ -27,6 +30,12 @@ SILENT = {
     "pandas": lambda frame, _: replay("silent", frame[:0]),
     "polars": lambda frame, _: replay("silent", pl.from_pandas(frame[:0])),
     "arrow": lambda frame, _: replay("silent", pa.Table.from_pandas(frame[:0])),
+    "csv": lambda frame, folder: (
+        frame[:0].to_csv(folder / "in", index=False) or CSV("silent", folder / "in", time="at")
+    ),
+    "parquet": lambda frame, folder: (
+        frame.to_parquet(folder / "p") or nothing(Parquet("silent", folder / "p", time="at"))
+    ),
     "filtered list": lambda frame, _: nothing(replay("silent", frame.to_dict("records"))),
     "select": lambda frame, _: replay("silent", []) >> sw.Select("fields", *frame),
     "assign": lambda frame, _: (
@@ -54,6 +63,18 @@ def test_an_outer_join_with_an_empty_side_is_that_of_pandas(join, silent, tmp_pa
     assert rows == records(LEFT[:0].merge(RIGHT, **options))
     rows = outer(join(), replay("left", LEFT), SILENT[silent](RIGHT, tmp_path))
     assert rows == records(LEFT.merge(RIGHT[:0], **options))
+
+
+@pytest.mark.filterwarnings("ignore:.*match")
+def test_a_file_without_rows_has_the_fields_of_its_class(tmp_path):
+    (tmp_path / "in.csv").write_text("AT,ID,AMOUNT\n")
+    left = CSV(
+        "left",
+        tmp_path / "in.csv",
+        types=make_dataclass("Order", [("at", int), ("id", int), ("amount", int)]),
+        time="at",
+    )
+    assert [*outer(JOINS[0](), left, replay("right", RIGHT))[0]] == ["at", "id", "amount", "at_right", "amount_right"]
 
 
 @pytest.mark.filterwarnings("ignore:.*match")
