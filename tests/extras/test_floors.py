@@ -97,6 +97,11 @@ def test_a_version_that_is_not_certainly_older_passes(install: Install, version:
     assert too_old("web", ["tiny_client"]) == ""
 
 
+@pytest.mark.parametrize(("version", "floor"), [("0.9", "0.9.1"), ("3.1", "3.1.0.1"), ("3.1.9", "3.1.18")])
+def test_the_last_number_of_a_floor_counts(version: str, floor: str):
+    assert installation._is_below(version, floor)
+
+
 def test_a_package_passes_if_its_metadata_or_its_floor_is_missing(install: Install, tmp_path: Path):
     install("tiny_client", None)
     install("tiny_other", None)
