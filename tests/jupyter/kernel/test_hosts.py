@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import ast
+import asyncio
 import re
 import sys
 import threading
+import warnings
 from collections.abc import Iterator
 from pathlib import Path
 from types import ModuleType, SimpleNamespace
@@ -200,3 +202,54 @@ def test_a_run_outlives_its_cell_only_while_that_is_broken_or_stale(own, above, 
     kernel = SimpleNamespace(cell_metadata=[] if own == "deleted" else ["own"])
     context = SimpleNamespace(graph=SimpleNamespace(cells=cells, ancestors=lambda _: {"above"}), _kernel=kernel)
     assert marimo_kernel._is_settled(context, "own") is ends
+
+
+def test_a_click_during_a_cell_is_handled_once_and_other_commands_wait(imitation: Imitation, monkeypatch) -> None:
+    private = SimpleNamespace(StopKernelCommand=bytes, ModelCustomMessage=str, drain_pending=lambda *_: None)
+    for name in ("commands", "kernel_lifecycle"):
+        monkeypatch.setitem(sys.modules, f"marimo._runtime.{name}", private)
+    monkeypatch.setattr("streamweave_lab.jupyter.base_widget.WIDGETS", {"ours": (widget := Mock())})
+    click, seen, foreign = (
+        SimpleNamespace(message="", model_id=model, token=token, into_comm_payload=lambda token=token: token)
+        for model, token in (("ours", "click"), ("ours", "seen"), ("theirs", "foreign"))
+    )
+    pending, handled = [seen, click, foreign, "run a cell"], {"seen"}
+    loop = {"pending": pending, "control_queue": None, "ui_request_mgr": SimpleNamespace(_processed_tokens=handled)}
+    marimo_kernel._deliver_messages(loop, imitation.enter("run"))
+    widget._handle_msg.assert_called_once_with("click")
+    assert (pending, handled) == ([seen, foreign, "run a cell"], {"seen", "click"})
+
+
+def test_only_our_warnings_are_taken_to_the_page(imitation: Imitation, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(warnings, "showwarning", as_before := Mock())
+    monkeypatch.setattr(imitation.enter("run"), "say", say := Mock())
+    marimo_kernel._show_warnings.__wrapped__()
+    for file in ("streamweave_lab", "theirs.py"):
+        warnings.showwarning("mind", RuntimeWarning, file, 0)
+    say.assert_called_once_with("", "RuntimeWarning: mind", is_warning=True)
+    as_before.assert_called_once_with("mind", RuntimeWarning, "theirs.py", 0)
+
+
+@pytest.mark.parametrize(("is_settled", "has_variable"), [(True, False), (True, True), (False, False)])
+def test_a_run_without_a_cell_ends_unless_a_variable_has_it(imitation, monkeypatch, is_settled, has_variable) -> None:
+    monkeypatch.setattr(marimo_kernel, "_is_settled", lambda *_: is_settled)
+    session = imitation.enter("run")
+    session.context.cell_id, session.say = "start", Mock()
+
+    async def main() -> None:
+        run = sw.Graph("g", sw.Replay("numbers", range(1000), every=1) >> sw.Count("end")).start()
+        session.context.globals["run"] = run if has_variable else None
+        for item in imitation.items:
+            item.dispose()
+        marimo_kernel._end_runs_without_cell(session)
+        await asyncio.sleep(5)
+        assert run.settled == session.say.called == (is_settled and not has_variable)
+        await run.stop()
+
+    run_virtual(main())
+
+
+def test_a_host_that_is_imported_but_not_running_is_not_started(monkeypatch: pytest.MonkeyPatch) -> None:
+    idle = SimpleNamespace(IPKernelApp=Mock(initialized=lambda: False))
+    monkeypatch.setitem(sys.modules, "ipykernel.kernelapp", idle)
+    assert hosts.ipykernel_app() is None
