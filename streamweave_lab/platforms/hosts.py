@@ -11,6 +11,7 @@ from __future__ import annotations
 import linecache
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from functools import wraps
 from inspect import CO_OPTIMIZED
 from types import FrameType
@@ -129,7 +130,8 @@ def for_host(bundle: dict[str, str]) -> dict[str, str]:
 
 def say(run: str, text: str, *, is_warning: bool) -> None:
     """Print a text about the run of this name where the notebook's user sees it, also between two cells."""
-    if (session := marimo_session()) is None:
-        print(text, file=sys.stderr if is_warning else sys.stdout, flush=True)
-    else:
-        session.say(run, text, is_warning=is_warning)
+    if (session := marimo_session()) is not None:
+        with suppress(AttributeError, TypeError):  # another version of marimo must not silence a failure
+            session.say(run, text, is_warning=is_warning)
+            return
+    print(text, file=sys.stderr if is_warning else sys.stdout, flush=True)

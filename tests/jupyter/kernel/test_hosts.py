@@ -253,3 +253,10 @@ def test_a_host_that_is_imported_but_not_running_is_not_started(monkeypatch: pyt
     idle = SimpleNamespace(IPKernelApp=Mock(initialized=lambda: False))
     monkeypatch.setitem(sys.modules, "ipykernel.kernelapp", idle)
     assert hosts.ipykernel_app() is None
+
+
+def test_a_marimo_without_our_private_interfaces_still_gets_the_text(imitation: Imitation, capsys, monkeypatch) -> None:
+    monkeypatch.setitem(sys.modules, "marimo._messaging.context", ModuleType("older"))
+    imitation.enter("edit")
+    hosts.say("shop", "it has failed", is_warning=True)
+    assert capsys.readouterr().err == "it has failed\n"
