@@ -7,14 +7,12 @@ extension stores in a saved notebook.
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.readings.read_losses import RUNS_WITH_CONSOLES
-from streamweave_lab.errors import MissingExtraError
-from streamweave_lab.extras import needing, optional
+from streamweave_lab.extras import if_installed, needing, optional
 from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.jupyter.lab.pictures import MARK
 from streamweave_lab.jupyter.static_view import picture, static_view
@@ -66,7 +64,7 @@ def run_bundle(run: Run) -> tuple[dict[str, Any], dict[str, Any]]:
     html = static_view(status, failure_help(run, status))
     data: dict[str, Any] = {"text/plain": run_text(status, elsewhere=elsewhere), "text/html": html}
     if in_kernel():
-        with optional("the live console"), suppress(MissingExtraError):  # without widgets the kernel shows the HTML
+        with optional("the live console"), if_installed():  # without widgets the kernel shows the HTML
             return console(run)._live_output(data, {})
     return data, {}
 
@@ -93,6 +91,6 @@ def run_text(status: Status, *, elsewhere: bool = False) -> str:
 
 
 def _new_console(run: Run) -> Console:
-    with needing("the live console", "console"):
+    with needing("the live console", "console", "anywidget", "ipywidgets", "traitlets"):
         from streamweave_lab.jupyter.console import Console
     return Console(run)
