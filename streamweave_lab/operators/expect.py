@@ -15,7 +15,7 @@ from streamweave_lab.config.tuning import checked_share
 from streamweave_lab.errors import BrokenRuleError, GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
-from streamweave_lab.graph.fields.checked_cells import RuleCells
+from streamweave_lab.graph.fields.checked_cells import RuleCells, column_for
 from streamweave_lab.graph.fields.expressions import Expression, lit
 from streamweave_lab.graph.fields.fields import absent_as_missing
 from streamweave_lab.graph.fields.picking import expression_of, predicate_of
@@ -300,10 +300,16 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
 
 def _with_values(columns: Any, cells: RuleCells) -> Any:
     """Do on columns what `RuleCells.rows` does. Raises: NeedsRows."""
+    from streamweave_lab.columns.cells import plain_numbers
     from streamweave_lab.operators.frames.formats import with_cells
 
     for name, reader in cells.readers.items():
+        if column_for(name, columns.names) != name:
+            raise NeedsRows(f"the header spells {name!r} in another way")
         if name in columns.names and (reader.wants_text or columns.block.has_texts(name)):
+            if (quickly := plain_numbers(columns, name, reader.values)) is not None:
+                columns = quickly
+                continue
             values = [*reader.values(texts := columns.cells([name])[name])]
             if any(name in each for each in cells.equated.values()) and str in map(type, values):
                 raise NeedsRows(f"a rule cannot read some cells of {name!r}")

@@ -33,6 +33,7 @@ from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.drawing.shape import GraphShape, shape_of
 from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, as_html_image, draw_svg
 from streamweave_lab.graph.facts import facts_of, has_own_code
+from streamweave_lab.graph.fields.checked_cells import converts_cells
 from streamweave_lab.graph.fields.picking import is_same_pick
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
@@ -328,6 +329,9 @@ class _Planner:
                 )
             elif isinstance(node, Source):
                 self._place_source(node)
+            elif source := self._distant_source_of_cells(node, edges):
+                reason = f"reads numbers and dates as {source} has found them spelt; give that source types="
+                self._place_together(node, edges, reason, frozenset((min(self._places[source]),)))
             elif _is_stateless(node):
                 places = frozenset[int]().union(*(self._places[edge.source.node.name] for edge in edges))
                 can_have_workers = "workers_lost" in facts_of(node).counters
@@ -364,6 +368,15 @@ class _Planner:
         holds_nothing = type(node).frontier_out is Node.frontier_out or passes_watermarks(node)
         return "equal" if before == "equal" and (holds_nothing or node.window_granularity) else "shared"
 
+    def _distant_source_of_cells(self, node: Node, edges: list[Edge]) -> str | None:
+        """Return the source of the cells that the rules of an Expect convert, if their items have left its shards."""
+        for name, uses in self._graph._field_uses.items():
+            if converts_cells(node.name, self._graph[name], uses) and any(
+                self._places[edge.source.node.name] - self._places[name] for edge in edges
+            ):
+                return name
+        return None
+
     def _place(self, node: Node, places: frozenset[int], reason: str) -> None:
         self._places[node.name], self._reasons[node.name] = places, reason
 
@@ -394,15 +407,15 @@ class _Planner:
         if facts_of(node).sends == "items" and keys[0] is not None:  # the very items stay divided by their keys
             self._dividing_keys[node.name] = keys[0]
 
-    def _place_together(self, node: Node, edges: list[Edge], why: str) -> None:
-        """Put a node on one shard: on that of its senders if they all run on the same one."""
+    def _place_together(self, node: Node, edges: list[Edge], why: str, home: frozenset[int] | None = None) -> None:
+        """Put a node on one shard: by default, on that of its senders if they all run on the same one."""
         sender_places = {self._places[edge.source.node.name] for edge in edges}
         if sharers := _sharing_a_limit(self._graph, node):
             home = frozenset((0,))
             why = f"shares a Rate with {', '.join(sharers)}; its concurrency counts only once"
-        elif len(sender_places) == 1 and all(len(places) == 1 for places in sender_places):
+        elif home is None and len(sender_places) == 1 and all(len(places) == 1 for places in sender_places):
             (home,) = sender_places
-        else:
+        elif home is None:
             home = frozenset((next(self._next_home),))
         for edge in edges:
             if self._places[edge.source.node.name] != home:

@@ -64,7 +64,7 @@ async def preview(
     steps = [each.name for each in run.graph if each.inputs and not is_sink(each) and each.name not in needless]
     copy = Copy(run, items, steps)
     await copy.take(seconds / 2)
-    old, new = (Side(version, each, run.graph) for version, each in zip(versions, stops, strict=True))
+    old, new = (Side(version, each, run.core) for version, each in zip(versions, stops, strict=True))
     report = _Report(run, change, copy, (old, new))
     if not copy.has_state:
         return report.without_trial()

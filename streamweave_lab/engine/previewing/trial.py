@@ -149,7 +149,7 @@ class Side:
 
     core: Core
 
-    def __init__(self, version: Version, stops: Mapping[str, str], read_by: Graph) -> None:
+    def __init__(self, version: Version, stops: Mapping[str, str], read_by: Core) -> None:
         self.graph, self._config, self.stops = version.graph, version.config, stops
         self._conversions = version.conversions
         self.rows: dict[str, list[Any]] = {
@@ -158,7 +158,10 @@ class Side:
         """By sink, and by node before which the preview stops."""
         self._nodes = [self._copy_of(node) for node in self.graph]
         sources = (node for node in self.graph if isinstance(node, Source))
-        self._has_same_times = {each.name: _time_of(each) == _time_of(read_by[each.name]) for each in sources}
+        self._has_same_times = {each.name: _time_of(each) == _time_of(read_by.graph[each.name]) for each in sources}
+        for node in self._nodes:  # the rules of an Expect ask a source how its file spells numbers and dates
+            if node.name in self._has_same_times:
+                vars(node)["_stands_for"] = read_by.by_name[node.name].node
         self.digests: defaultdict[str, int] = defaultdict(int)
         """By connected output port: the sum of the digests of its items."""
         self.runners: dict[str, NodeRunner] = {}

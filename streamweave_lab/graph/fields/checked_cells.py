@@ -101,6 +101,20 @@ def cells_at(node: str, uses: FieldUses) -> set[str]:
     return {*whole.cells.get(node, ())}.union(*(view.own.by_name for view in whole.views if view.node == node))
 
 
+def converts_cells(node: str, source: Any, uses: FieldUses) -> bool:
+    """Return whether the rules of a node need values of cells that a source with these uses leaves as texts."""
+    whole = uses.with_rules or uses
+    views = (view.own for view in whole.views if view.node == node)
+    names = (name for own in views for name in own.by_name if own.needs_values(name) and not uses.needs_values(name))
+    return any(whole.needs_values(name) and source._keeps_text(name) is None for name in names)
+
+
+def column_for(name: str, columns: Collection[object]) -> str:
+    """Return the column that a rule means. A source gives a header the spelling of other nodes, but not of rules."""
+    alike = [] if name in columns else [each for each in columns if str(each).strip().casefold() == name.casefold()]
+    return str(alike[0]) if len(alike) == 1 else name
+
+
 class RuleCells:
     """How the rules of one Expect read cells. `origins` has the source of each field that is one, and its uses."""
 
@@ -127,7 +141,8 @@ class RuleCells:
         rows = [item._inner() if is_envelope(item) else item for item in items]
         rows = [row.copy() if type(row) is dict else row for row in rows]
         for name, reader in self.readers.items():
-            having = [row for row in rows if type(row) is dict and name in row]
-            for row, value in zip(having, reader.values([row[name] for row in having]), strict=True):
+            column = column_for(name, rows[0]) if rows and type(rows[0]) is dict else name
+            having = [row for row in rows if type(row) is dict and column in row]
+            for row, value in zip(having, reader.values([row[column] for row in having]), strict=True):
                 row[name] = value
         return [item._replace(value=row) if is_envelope(item) else row for item, row in zip(items, rows, strict=True)]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from functools import partial
 from itertools import chain, islice, repeat
 from typing import TYPE_CHECKING, Any
 
@@ -24,7 +23,7 @@ from streamweave_lab.graph.values.node_warnings import warn_once
 from streamweave_lab.graph.walks import time_origins
 from streamweave_lab.operators.calls.attempts import WrongResultsError
 from streamweave_lab.operators.frames.formats import NestedCells, array_of_cells, arrays_in, as_format, nested_cells
-from streamweave_lab.operators.frames.order import OrderCheck
+from streamweave_lab.operators.frames.order import doubt_about_order
 from streamweave_lab.operators.function_base import Failed
 from streamweave_lab.operators.reshaping.base import Row, row_of
 
@@ -53,7 +52,7 @@ class TableCalls:
         self._refused = 0
         core = getattr(node._outbox, "core", None)
         origins = time_origins(core.graph._whole or core.graph, node.name) if core else ()
-        self._order = OrderCheck(node.name, has_times=any(each.time is not None for each in origins))
+        self._has_times = any(each.time is not None for each in origins)
         self.doubts: dict[str, str] = {}
         """The sentence of each warning, by its event. The node reports them, because a thread cannot."""
         self.is_stopped = False
@@ -154,10 +153,9 @@ class TableCalls:
         types = {name: array.type for name, array in given.items() if not pa.types.is_null(array.type)}
         if len(self._types) < _MOST_FIELDS:
             self._types = types | self._types  # an odd value changes a known type only if the function accepts it
-        backwards = partial(self._answer_backwards, f, given, len(items))
         table, given = as_format(given, self._format)
         arrays = arrays_in(f(table), len(items), self._name)
-        if doubt := self._order.check(given, arrays, backwards):
+        if doubt := doubt_about_order(given, arrays, self._name, has_times=self._has_times):
             self.doubts["data.rows_reordered"] = doubt
         self._types |= types
         self._accepted |= dict.fromkeys(given)
@@ -167,12 +165,6 @@ class TableCalls:
             with suppress(NeedsRows):
                 return _as_columns(items, [*arrays], changed)
         return _as_rows([*map(row_of, items)], [*arrays], changed)
-
-    def _answer_backwards(self, f: Callable[[Any], Any], given: _Arrays, rows: int) -> _Arrays:
-        turned = {
-            name: NestedCells(each[::-1]) if type(each) is NestedCells else each[::-1] for name, each in given.items()
-        }
-        return arrays_in(f(as_format(turned, self._format)[0]), rows, self._name)
 
     def _arrays(self, items: Any) -> _Arrays:
         if isinstance(items, Columns):

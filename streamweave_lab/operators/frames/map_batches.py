@@ -36,9 +36,8 @@ class MapBatches(Step[Any, dict[str, Any]], FunctionNode, TakesColumns):
 
     - `f` returns as many rows as it got, in their order, as a table of pandas, Polars or Arrow. It may add, change and
       drop columns. Each row gets the event time of its position, so do not sort. A sorted pandas frame is put back in
-      order if it has kept its index. Other sorting is refused, or gets a warning if `f` changes the values too.
-      If rows have event times and no column of the answer proves their order, the node calls `f` one more time in a
-      run, with the rows of a call backwards.
+      order if it has kept its index. Other sorting is refused or gets a warning, if some column shows it by having its
+      values in another order.
     - `format` says what `f` gets: "pandas", "polars", or "arrow" for a `pyarrow.Table`. In pandas, whole numbers and
       truth values with gaps have the types Int64 and boolean. NaN in an item, or from pandas, is a missing value.
       Nested dicts and lists reach pandas as copies of what they were, and leave it so. In Polars and Arrow they are

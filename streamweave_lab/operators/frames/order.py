@@ -2,74 +2,53 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import suppress
 from typing import Any
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
 from streamweave_lab.columns.arrays import is_plain
-from streamweave_lab.errors import user_failure
 from streamweave_lab.operators.calls.attempts import WrongResultsError
 
 Arrays = dict[str, Any]
 _FEWEST_TO_TELL = 16
 """Fewer rows may turn into each other by chance, as when a function swaps two columns."""
+_FEWEST_VALUES = 3
+"""Two values often do, as when a function negates a flag."""
 _REMEDY = "leave out the sorting, or undo it before you return the table"
 
 
-class OrderCheck:
-    """Judges the answers of one node's function. `has_times` says whether its items have event times."""
+def doubt_about_order(given: Arrays, returned: Arrays, node: str, *, has_times: bool) -> str | None:
+    """Return a warning if rows with event times seem to have come back in another order.
 
-    def __init__(self, node: str, *, has_times: bool) -> None:
-        self._node = node
-        self._may_try = has_times
-        self._sorts = False
-
-    def check(self, given: Arrays, returned: Arrays, backwards: Callable[[], Arrays]) -> str | None:
-        """Raise WrongResultsError if the rows have come back in another order. Return a warning if they may have.
-
-        `backwards()` returns the answer for the same rows in the opposite order. It is called only if the values
-        leave a doubt.
-        """
-        names = [name for name, array in returned.items() if name in given and array.type == given[name].type]
-        names = [name for name in names if is_plain(given[name].type)]
-        changed = [name for name in names if not given[name].equals(returned[name])]
-        is_of_use = len(changed) > (0 if self._may_try or self._sorts else 1)
-        is_shuffled = is_of_use and _have_same_rows(given, returned, names)
-        is_certain = is_shuffled and len(changed) > 1 and len(given[names[0]]) >= _FEWEST_TO_TELL
-        if self._may_try and not is_certain and (is_shuffled or given.keys() - returned.keys()):
-            kept = (given[name] for name in names if name not in changed and not pa.types.is_null(given[name].type))
-            if not any(len(pc.unique(each)) == len(each) for each in kept):  # such a column proves the order
-                self._try(returned, backwards)
-                if self._sorts and not is_shuffled:
-                    return f"its function seems to sort its rows, so they may get each other's event times; {_REMEDY}"
-        if is_certain or (is_shuffled and self._sorts):
-            raise WrongResultsError(
-                f"the function of {self._node} returned its rows in another order, so they would get each other's "
-                f"event times; {_REMEDY}"
-            )
+    Raises: WrongResultsError if several columns prove that.
+    """
+    pairs = [(given[name], array) for name, array in returned.items() if name in given]
+    pairs = [(old, new) for old, new in pairs if old.type == new.type and is_plain(old.type)]
+    changed = [old for old, new in pairs if not old.equals(new)]
+    if len(changed) > 1 and len(changed[0]) >= _FEWEST_TO_TELL and _have_same_rows(pairs):
+        raise WrongResultsError(
+            f"the function of {node} returned its rows in another order, so they would get each other's event times; "
+            f"{_REMEDY}"
+        )
+    if not has_times:
         return None
-
-    def _try(self, returned: Arrays, backwards: Callable[[], Arrays]) -> None:
-        """Learn whether the function sorts, unless its answer reads the same from both ends."""
-        names = [name for name, array in returned.items() if is_plain(array.type)]
-        if all(returned[name].equals(returned[name][::-1]) for name in names):
-            return
-        self._may_try = False
-        returned |= {name: pa.concat_arrays([returned[name]]) for name in names}  # the function may reuse its arrays
-        with suppress(*user_failure()):  # it has succeeded for the real order
-            other = backwards()
-            follows_rows = all(returned[name].equals(other[name][::-1]) for name in names)
-            self._sorts = not follows_rows and _have_same_rows(returned, other, names)
+    # The function may have sorted by a column that it has calculated, and may have renamed the others.
+    kept = [(old, new) for old, new in pairs if old.equals(new)]
+    dropped = [array for name, array in given.items() if name not in returned and is_plain(array.type)]
+    added = [array for name, array in returned.items() if name not in given]
+    renamed = [(old, new) for new in added for old in dropped if old.type == new.type]
+    for old, new in (*pairs, *renamed):
+        if not old.equals(new) and _have_same_rows([(old, new), *kept]) and len(pc.unique(old)) >= _FEWEST_VALUES:
+            return f"its function seems to sort its rows, so they may get each other's event times; {_REMEDY}"
+    return None
 
 
-def _have_same_rows(one: Arrays, other: Arrays, names: list[str]) -> bool:
-    """Return whether two tables have the same rows in these columns, in any order."""
-    if any(pc.min_max(one[name]) != pc.min_max(other[name]) for name in names if not one[name].equals(other[name])):
+def _have_same_rows(pairs: list[tuple[Any, Any]]) -> bool:
+    """Return whether the first columns of some pairs have the same rows as the second ones, in any order."""
+    if any(pc.min_max(old) != pc.min_max(new) for old, new in pairs if not old.equals(new)):
         return False
-    numbers = [*map(str, range(len(names)))]
-    first, second = (pa.table([each[name] for name in names], names=numbers) for each in (one, other))
+    numbers = [*map(str, range(len(pairs)))]
+    first, second = (pa.table(columns, names=numbers) for columns in map(list, zip(*pairs, strict=True)))
     order = [(number, "ascending") for number in numbers]
     return bool(first.sort_by(order).equals(second.sort_by(order)))

@@ -205,6 +205,49 @@ async def test_a_preview_shows_what_a_new_gate_keeps_back(tmp_path):
     assert (len(preview["out"].before), preview["out"].after) == (2, [{"n": "1", "price": "10.50"}])
 
 
+def continental(tmp_path, before, **rules):
+    (tmp_path / "in.csv").write_text("id;price\n0;3,5\n" + "".join(f"{n};1.250\n" for n in range(1, 20_000)))
+    checks = sw.Expect("checks", big=price > 1000, at_least=0, **rules)
+    return sw.Graph("shop", CSV("in", tmp_path / "in.csv") >> before >> checks, checks.valid >> sw.Count("out"))
+
+
+def test_rules_read_a_cell_alike_on_shards(tmp_path):
+    graph = continental(tmp_path, sw.Throttle("by_id", 10, 1, key="id"))
+    assert graph.run_to_end(shards=3)["out"].count == 19_999
+
+
+@pytest.mark.long
+@partial(virtual, run_with=asyncio.run)
+async def test_rules_read_a_cell_alike_in_a_preview(tmp_path):
+    run = continental(tmp_path, sw.Throttle("slow", 2000, 1)).start()
+    await run.tap("checks.valid", n=1)
+    preview = await run.preview(continental(tmp_path, sw.Throttle("slow", 2000, 1), small=price < 2000), items=5)
+    await run.stop()
+    assert preview["out"].after == preview["out"].before != []
+
+
+@pytest.mark.parametrize("header", ["PRICE", "price "])
+@pytest.mark.parametrize("sink", [sw.Collect, sw.Count])
+def test_a_rule_finds_its_column_in_another_spelling_and_leaves_the_header(tmp_path, header, sink):
+    run = gate(tmp_path, f"{header},n\n" + "1,1\n" * 300 + "-1,2\n", price > 0, sink("out"))
+    assert [row[header] for row in run["bad"].items] == ["-1"]
+    assert not [each for each in run.events if each.event == "data.idle_rule"]
+
+
+@pytest.mark.parametrize(
+    ("cells", "least", "kept"),
+    [
+        (["007", "-8", "9"], 7, 2),
+        (["0.10", "-1", "0.09"], 0.1, 1),
+        (["1.250", "2,5", "3"], 1000, 1),
+        (["1", "x"], 0, 1),
+    ],
+)
+def test_rules_read_numbers_alike_on_columns(tmp_path, cells, least, kept):
+    text = "n,price\n" + "".join(f'1,"{each}"\n' for each in cells) * 1000
+    assert gate(tmp_path, text, price >= least, sw.Count("out"))["out"].count == 1000 * kept
+
+
 def test_an_unproven_point_is_not_guessed_in_a_file_with_semicolons(tmp_path):
     assert [row["n"] for row in gate(tmp_path, "n;price\na;1.250\nb;7\n", price > 1)["bad"].items] == ["a"]
 

@@ -130,12 +130,14 @@ SALES = [{"at": 10 * n, "shop": "a", "amount": amount} for n, amount in enumerat
         ("pandas", lambda frame: frame.sort_values("amount", ignore_index=True).drop(columns="at")),
         ("pandas", lambda frame: frame.sort_values("amount", ignore_index=True)),
         ("polars", lambda frame: frame.sort("amount").select("amount")),
+        ("polars", lambda frame: frame.sort("amount").select(paid="amount")),
+        ("polars", lambda frame: frame.with_columns(pl.col("amount") * 2).sort("amount")),
         ("arrow", lambda table: table.sort_by([("at", "descending")]).drop_columns("at")),
     ],
 )
-def test_a_function_that_sorts_timed_rows_is_refused(form, library, f):
-    run = graph(form(SALES), f, time="at", format=library).run_to_end()
-    assert ["another order" in str(each.error) for each in run["bad"].items] == [True] * len(SALES)
+def test_a_function_that_sorts_timed_rows_gets_a_warning(form, library, f):
+    with pytest.warns(RuntimeWarning, match="seems to sort"):
+        graph(form(SALES), f, time="at", format=library).run_to_end()
 
 
 def test_values_of_one_column_may_turn_into_each_other():
@@ -144,26 +146,19 @@ def test_values_of_one_column_may_turn_into_each_other():
     assert run["out"].items == [{"flag": not row["flag"]} for row in rows]
 
 
-def test_a_function_that_sorts_and_changes_the_values_gets_a_warning():
-    with pytest.warns(RuntimeWarning, match="seems to sort"):
-        graph(SALES, lambda f: f.sort("amount").select(pl.col("amount") * 2), time="at", format="polars").run_to_end()
-
-
+@pytest.mark.filterwarnings("error::RuntimeWarning")
 @pytest.mark.parametrize(
-    ("f", "time", "calls"),
+    ("f", "time"),
     [
-        (lambda frame: frame.assign(amount=frame["amount"] * 2), "at", 2),
-        (lambda frame: frame[["at"]], "at", 2),
-        (lambda frame: frame[["shop"]], "at", 2),
-        (lambda frame: frame[["amount"]] * 2, None, 2),
-        (lambda frame: frame[["amount"]] * 2, "at", 3),
-        (lambda frame: frame.sort_values("amount")[["amount"]], "at", 3),
-        (lambda frame: frame[["amount"]].replace({5: 9, 9: 5}), "at", 3),
-        (lambda frame: frame[["amount"]].cumsum(), "at", 3),
+        (lambda frame: frame.assign(amount=frame["amount"] * 2), "at"),
+        (lambda frame: frame[["amount"]] * 2, "at"),
+        (lambda frame: frame[["amount"]].rename(columns={"amount": "paid"}), "at"),
+        (lambda frame: frame.sort_values("amount")[["amount"]], "at"),
+        (lambda frame: frame.replace({5: 9, 9: 5}), "at"),
+        (lambda frame: frame.sort_values("amount", ignore_index=True), None),
     ],
 )
-def test_a_function_that_keeps_the_order_passes_and_is_tried_once_at_most(f, time, calls):
+def test_a_function_that_mixes_up_no_times_gets_each_row_once_and_no_warning(f, time):
     sizes = []
-    rows = SALES + [row | {"at": row["at"] + 50} for row in SALES]
-    run = graph(rows, lambda frame: sizes.append(len(frame)) or f(frame), time=time, batch=5).run_to_end()
-    assert (len(run["out"].items), len(sizes)) == (10, calls)
+    run = graph(SALES, lambda frame: sizes.append(len(frame)) or f(frame), time=time).run_to_end()
+    assert (len(run["out"].items), sizes) == (5, [5])

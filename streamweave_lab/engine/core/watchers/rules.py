@@ -88,6 +88,7 @@ class RuleWatch(Watcher, RuleListener):
             graph = core.graph._whole or core.graph  # a shard may lack the source
             for name, uses in {**graph._field_uses, **core.field_uses}.items():
                 running = core.by_name[name].node if name in core.by_name else None
+                running = getattr(running, "_stands_for", running)  # in a preview
                 source = running if isinstance(running, GivesTexts) else graph[name]
                 origins |= dict.fromkeys(cells_at(self._node.name, uses), (source, uses))
             self._cells = RuleCells(self._node._rules, origins)
@@ -131,6 +132,8 @@ class RuleWatch(Watcher, RuleListener):
         count.checked += len(items)
         count.broken += len(broken)
         if idle := self._idle_rules().get(rule):
+            if self.cells().readers:  # the header may spell a field in another way
+                idle.look(self.cells().rows([*items[:1]]), list)
             idle.look(items, lambda: self.cells().rows([*items[first]]))
             if count.checked >= _FEWEST_ITEMS and clock.now() - self._began >= _PATIENCE_SECONDS:
                 self._judge_idle(rule, has_ended=False)
