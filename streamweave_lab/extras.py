@@ -46,7 +46,7 @@ MODULES: dict[str, tuple[str, ...]] = {
 }
 """The modules that each extra installs."""
 
-_ANY_VERSION = ("ipykernel", "orjson")
+_ANY_VERSION = ("ipykernel", "orjson", "psycopg")
 """We work with older versions of these too. Their floors only make a new installation better."""
 
 ASKED_FOR: set[str] = set()

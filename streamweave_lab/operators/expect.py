@@ -27,6 +27,7 @@ from streamweave_lab.graph.on_columns import InColumns, NeedsRows, TakesColumns,
 from streamweave_lab.graph.operations.operand_uses import uses_of_inputs
 from streamweave_lab.graph.operations.text_tests import sought_texts
 from streamweave_lab.graph.port import In, Out, Passage, T
+from streamweave_lab.graph.values.casting import cast_value
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.graph.values.shares import allowance, shortfall_text
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
@@ -72,8 +73,9 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
     it. In an expression, a field that the item lacks is a missing value. Rules may also come as a dict, which allows
     any name: `sw.Expect("checks", {"strict": sw.col("mode") == "strict"})`.
 
-    Rules change no item. An expression reads the cell "01067" of a CSV file as a number for itself, and a cell that it
-    cannot read breaks it. A function gets a shallow copy of a dict. A rule that holds without testing anything gets one
+    Rules change no item. An expression reads the cell "01067" of a CSV file as a number for itself, unless `types=`
+    declares it as text. A cell that it cannot read breaks it.
+    A function gets a shallow copy of a dict. A rule that holds without testing anything gets one
     warning: a constant, one that gives no truth value, and one that asks for a field which no item has.
 
     `at_least` is the share of items for which each rule must hold. If the recent share is clearly lower, the run has
@@ -87,7 +89,8 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
 
     The port `valid` gets only the items that keep every rule. If it is connected, `out` may stay unconnected. If a rule
     compares a column with a number or a date, and only nodes behind `valid` name it, a source that guesses its type
-    leaves a cell such as "abc" to the rule instead of refusing the line. A rule may be named `valid` too.
+    leaves a cell such as "abc" to the rule instead of refusing the line. In `broken`, that column is text. A rule may
+    be named `valid` too.
 
     The port `broken` may stay unconnected. For each rule that an item breaks, it gets a dict with the item's fields and
     the name in `rule`. Absent fields that rules read are None there. The item's own field `rule` becomes `rule_`, and
@@ -293,6 +296,9 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
             fields = {"item": item}
         for name in self._fields:  # a table takes its columns from the first row, which may lack just these
             fields.setdefault(name, None)
+        for name, reader in self._listener().cells().readers.items():
+            if reader.is_gated and fields[name] is not None:  # a table's column has one type
+                fields[name] = cast_value(fields[name], "str")
         if "rule" in fields:
             fields = {f"{name}_" if str(name).rstrip("_") == "rule" else name: value for name, value in fields.items()}
         return {"rule": rule, **fields}

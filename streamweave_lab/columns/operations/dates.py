@@ -42,6 +42,7 @@ from streamweave_lab.columns.vector import (
 from streamweave_lab.graph.checks.zones import zone_name
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.on_columns import AllNeedRows
+from streamweave_lab.graph.operations.clocks import zone_of_step
 from streamweave_lab.graph.operations.methods import constant_arguments, zone_of_local_times
 from streamweave_lab.graph.values import offsets as on_rows
 from streamweave_lab.graph.values import time_texts
@@ -66,7 +67,10 @@ def _of_times(calculate: Callable[..., Vector], *, needs_zone: bool = True) -> W
         lacks_zone = vector.kind == "local time" and expression._operation.reads_zone
         if lacks_zone and (zone := zone_of_local_times(expression)):
             vector = _on_clock_of(zone, vector)
-        return calculate(with_zone(vector, expression.operands[0], columns) if needs_zone else vector, *arguments)
+        if needs_zone:
+            vector = with_zone(vector, expression.operands[0], columns)
+        zone = zone_of_step(expression)
+        return calculate(vector, *arguments) if zone is None else _stepped_in(zone, calculate, vector, *arguments)
 
     return work
 
@@ -76,6 +80,18 @@ def _on_clock_of(zone: tzinfo, vector: Vector) -> Vector:
     if np.any(offsets_at_instants(instants, zone) != offsets):  # an instant cannot keep a reading that the clocks skip
         raise ValueError
     return vector._replace(kind="instant", values=instants, zone=zone_name(zone))
+
+
+def _stepped_in(zone: tzinfo, step: Callable[..., Vector], vector: Vector, *arguments: Any) -> Vector:
+    if vector.zone is not None:
+        if zone_named(vector.zone).utcoffset(None):  # rows decide whether this offset belongs to the zone
+            raise TypeError
+        return step(vector, *arguments)
+    ends = step(_on_clock_of(zone, vector), *arguments)
+    readings = _readings(ends)
+    if np.any(readings - offsets_at_readings(readings, zone) != ends.values):  # only rows mark the repeated hour
+        raise ValueError
+    return ends._replace(kind="local time", values=readings, zone=None)
 
 
 def with_zone(vector: Vector, expression: Expression, columns: Columns) -> Vector:

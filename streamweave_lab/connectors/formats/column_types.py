@@ -103,7 +103,7 @@ class RowTypes:
         self._empty_text_is_none = given is not None
         _check_given(self._given_types, self._names)
         findings = self._other_files.findings
-        if findings.rules_convert():
+        if findings.is_from_earlier_release:
             uses = uses.with_rules or uses
         self._uses = uses
         self._guesses_by_use = types is None
@@ -253,6 +253,11 @@ class RowTypes:
         for name, learned in zip(self._names, apart._learned, strict=True):
             if uses.of(name):
                 self._other_files.note_for_rules(name, *learned, prefer_point=self._spelling.prefer_point)
+            if name in self._text_only & self._uses.function_texts and learned[0] not in ("str", UNREAD, BY_CELL):
+                problem = f"a function gets the column {name!r} as text, although a rule reads it as values"
+                self._other_files.findings.warn(
+                    "data.types_shared", f"{problem}; {NAME_THE_TYPES.format(name=name)}", name
+                )
 
     def _guessed_kinds(self, columns: list[list[str]]) -> list[str]:
         """Return the kind of each column, given the cells of each."""

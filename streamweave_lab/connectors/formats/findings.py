@@ -14,6 +14,8 @@ from streamweave_lab.showing import some_of
 
 NAME_THE_TYPES = "give the source types= to decide it, such as types={{{name!r}: float}} or types={{{name!r}: str}}"
 """The end of a warning, with the place `{name}` for a column."""
+EARLIER_RELEASE = "began before 0.6"
+"""The key under which a checkpoint has `Findings.is_from_earlier_release`. Earlier releases did not write it."""
 _NAMES_SHOWN = 5
 _WORD_BY_KIND = dict.fromkeys(("int", "float"), "numbers") | {
     "str": "texts",
@@ -25,6 +27,9 @@ _WORD_BY_KIND = dict.fromkeys(("int", "float"), "numbers") | {
 
 class Findings:
     """Shared by the readers of all files of a source, and saved in its checkpoints. Works from any thread."""
+
+    is_from_earlier_release = False
+    """Whether such a release began the run, whose state then has values for rules, and the texts of JSON."""
 
     def __init__(self, known: Mapping[str, Any] | None = None) -> None:
         self.known: dict[str, Any] = dict(known or {})
@@ -76,14 +81,6 @@ class Findings:
         has shown that the graph relies on them. Call this before `note_columns`, as for `follows_uses`.
         """
         return bool(self.known.setdefault("keeps spaces", "columns" in self.known))
-
-    def rules_convert(self) -> bool:
-        """Return whether the rules of an Expect count as uses of columns.
-
-        That is so for a run that an earlier release began, because its state and its outputs have the converted cells.
-        Call this before any column is guessed.
-        """
-        return bool(self.known.setdefault("rules convert", "kinds" in self.known))
 
     def keep_spaces(self) -> None:
         """Note that the spaces after delimiters stay for the rest of this run."""

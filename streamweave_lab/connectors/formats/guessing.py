@@ -61,7 +61,7 @@ def guess_kind(texts: set[str], spelling: Spelling, use: Use = Use.NONE) -> str:
     if all(map(cell_values.is_number, shapes)) and (Use.CALCULATED in use or not any(map(cell_values.is_code, shapes))):
         return "int" if all(text.strip("+-−()").isdecimal() for text in shapes) else "float"
     # As texts, "$9" would be more than "$10". A guessed column of numbers refuses them, and says how to read them.
-    if use & (Use.CALCULATED | Use.ORDERED) and all(map(cell_values.is_amount, shapes)):
+    if use & (Use.CALCULATED | Use.ORDERED) == Use.ORDERED and all(map(cell_values.is_amount, shapes)):
         return "float"
     if all(map(cell_values.is_date, texts)):
         return "datetime" if any(":" in text for text in texts) else "date"
@@ -244,6 +244,8 @@ class UsedTexts:
         self, uses: FieldUses, findings: Findings, remedy: str, spellings: Mapping[str, Spelling] | None = None
     ) -> None:
         self._only_numbers = spellings is not None
+        if findings.is_from_earlier_release:
+            uses = uses.with_rules or uses
         if spellings is None:
             spellings = dict.fromkeys(filter(uses.needs_values, uses.by_name), Spelling())
         self._watch = TypeWatch(uses, findings, cell_values.MISSING, remedy)

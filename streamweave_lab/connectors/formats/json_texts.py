@@ -6,6 +6,7 @@ calculates with them or orders them, and the first objects of the file show numb
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from decimal import Decimal
@@ -86,10 +87,13 @@ class JSONTexts:
 
     def _needs(self, name: str) -> bool:
         use = self._uses.of(name)
-        return bool(use & (Use.CALCULATED | Use.ORDERED)) and self._uses.needs_values(name) and Use.TIME not in use
+        is_read_elsewhere = Use.TIME in use or name in self._uses.casts
+        return bool(use & (Use.CALCULATED | Use.ORDERED)) and self._uses.needs_values(name) and not is_read_elsewhere
 
     def learn(self, objects: Iterable[dict[str, Any]], findings: Findings) -> None:
         """Find in the first objects of a file which fields have numbers."""
+        if findings.is_from_earlier_release:  # its state has the texts
+            self._used = []
         names = [*self._declared, *self._used]
         sample = list(islice(objects, _SAMPLED if names else 0))
         texts = {name: self._texts_in(sample, name) for name in names}
@@ -109,6 +113,10 @@ class JSONTexts:
         pair_kinds = {kinds.get(each) for each in pairs or [name]}
         if not pair_kinds <= {"int", "float"}:  # without any value, only a calculation shows what the field has
             return is_calculated and not pairs and not kinds[name]
+        cells = {repr(item.get(each)) for item in sample for each in pairs or [name]} - {"None"}
+        shapes = {re.sub("[0-9]", "0", cell) for cell in cells}
+        if not is_calculated and len(shapes) == 1 and re.fullmatch(r"'[0.]+'", min(shapes)):  # such texts sort rightly
+            return False
         # `+` also joins texts, as "20" and "24". So whole numbers are added only if the file has some without quotes.
         may_be_joined = pairs and is_calculated and pair_kinds == {"int"}
         return not may_be_joined or any(type(item.get(each)) is int for item in sample for each in pairs)
@@ -134,6 +142,9 @@ class JSONTexts:
 
     def convert_all(self, items: list[Any]) -> list[Any]:
         """Convert items in place, unless they are of a class, and return them. Raises: ValueError."""
+        if (words := self._spelling.missing) and not self._is_typed:
+            for item in filter(lambda each: type(each) is dict, items):
+                item |= {name: None for name, value in item.items() if type(value) is str and value in words}
         if self._columns and not self._is_typed:
             items = list(map(self.as_declared, items))
         return self._used_texts.convert_all(items) if self._used_texts else items

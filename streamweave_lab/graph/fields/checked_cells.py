@@ -59,7 +59,7 @@ def _edges_around(checks: Sequence[Node], edges: Sequence[Edge]) -> Sequence[Edg
 
 def reads_in(expression: Expression, use: Use, operator: Expression) -> Iterator[tuple[Expression, Use, Expression]]:
     """Yield each field and nested field in an expression, with its use and the operator that gets it."""
-    if expression._is_field or expression.symbol == "part":
+    if expression._dotted_name is not None:
         yield expression, use, operator
     for part, its_use in uses_of_inputs(expression, use):
         yield from reads_in(part, its_use, expression)
@@ -75,6 +75,8 @@ class CellReader:
         """Whether the rules take a column for text which the source converts only in passing, as for a Select."""
         if Use.CALCULATED in use and any(name in pair for pair in whole.pairs):
             use = use & ~Use.CALCULATED | Use.ORDERED  # `+` also joins texts, so the first rows decide
+        self.is_gated = name in uses.gated
+        """Whether the source sends a cell that it cannot read as text, among the values of the others."""
         self._read: Callable[[list[str]], Sequence[Any]] = list
         if FieldUses({name: use}).needs_values(name):
             self._read = partial(source._values_for_rules, name, use)

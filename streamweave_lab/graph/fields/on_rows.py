@@ -19,7 +19,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.graph.fields.fields import field_reader
-from streamweave_lab.graph.values.calculating import bits_of, calculated
+from streamweave_lab.graph.operations.clocks import zone_of_step
+from streamweave_lab.graph.values.calculating import bits_of, calculated, calculated_in
 from streamweave_lab.graph.values.casting import cast_value
 from streamweave_lab.graph.values.comparing import (
     compared,
@@ -326,6 +327,7 @@ def _calculating(expression: Expression) -> Operator:
     owner, apply = repr(expression), expression._operation.python
     left_is_constant, right_is_constant = (each._is_constant for each in expression.operands)
     warns_of_texts = not is_meant_as_text(expression)
+    zone, both_are_in_zone = zone_of_step(expression), expression._clock.zone is not None
 
     def calculate(one: Any, other: Any) -> Any:
         if apply is operator.add:
@@ -342,7 +344,11 @@ def _calculating(expression: Expression) -> Operator:
             one = decimal_as_written(one)
         if right_is_constant and isinstance(other, float) and isinstance(one, Decimal):
             other = decimal_as_written(other)
-        return calculated(apply, one, other)
+        return (
+            calculated(apply, one, other)
+            if zone is None
+            else calculated_in(zone, apply, one, other, both=both_are_in_zone)
+        )
 
     return calculate
 

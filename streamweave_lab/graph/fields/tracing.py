@@ -98,10 +98,17 @@ def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses], clock_bin
             node._uses = uses.get(node.name, NO_USES)
         cells = grouped(cell for each in uses.values() for cell in each.cells.get(node.name, {}).items())
         origins = {name: _joint(of_sources) for name, of_sources in cells.items()}
-        if (origins or node.name in clock_binders) and isinstance(node, TakesSettings):
-            node._with_cells = partial(_with_origins, origins, clock_binders.get(node.name))
+        with_clocks = clock_binders.get(node.name)
+        if (origins or _reads_clocks(node, with_clocks)) and isinstance(node, TakesSettings):
+            node._with_cells = partial(_with_origins, origins, with_clocks)
             if not settings_of(node):  # otherwise this happens with each configuration
                 node._bind_expressions(node._with_cells)
+
+
+def _reads_clocks(node: Node, with_clocks: Bind | None) -> bool:
+    """Return whether some expression of a node, other than a key, has a field whose zone is known."""
+    found = (expression_of(read.reader) for read in facts_of(node).reads if read.use is not Use.KEY)
+    return with_clocks is not None and any(each is not None and with_clocks(each) is not each for each in found)
 
 
 def _with_origins(origins: Mapping[str, CellOrigin], with_clocks: Bind | None, expression: Expression) -> Expression:
@@ -314,12 +321,16 @@ class _Trace:
         """Note the fields of an expression whose own value is used in this way."""
         if expression._is_field:
             if (name := self._name_at_source(expression.operands[0], route)) is not None:
-                self.note(node, FieldUses({name: use}))
+                is_joined = any(self._facts[each].matches_keys for each in route.reshaped_by)
+                self.note(node, FieldUses({name: use}, behind_joins=frozenset([name] * is_joined)))
             return
         parts, traits = expression._inputs, expression._operation.traits
         if Trait.EQUATES in traits:
             spaced = (each for each in constants_in(expression) if isinstance(each, str) and each.startswith(" "))
             self.note(node, FieldUses(texts=frozenset(spaced)))
+        if expression._operation.says_its_type and Trait.READS_TEXT in traits:
+            names = (self._name_at_source(name, route) for name in expression.fields)
+            self.note(node, FieldUses(casts=frozenset(filter(None, names))))
         has_two_fields = len(parts) == 2 and all(each._is_field for each in parts)
         if has_two_fields and Trait.PAIRS in traits:
             one, other = (self._name_at_source(each.operands[0], route) for each in parts)

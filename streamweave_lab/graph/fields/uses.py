@@ -75,6 +75,10 @@ class FieldUses:
     """The fields that a function or a sink gets without naming them. None stands for all."""
     texts: frozenset[str] = frozenset()
     """The texts that the user's code can see anywhere in the graph, and the constants that begin with a space."""
+    casts: frozenset[str] = frozenset()
+    """The fields that a cast gets, which needs no conversion by the source."""
+    behind_joins: frozenset[str] = frozenset()
+    """The names that are read behind a join, where they may mean a field of the other side."""
     views: tuple[View, ...] = ()
     """One for each node that gets the items."""
     cells: Mapping[str, dict[str, CellOrigin]] = field(default_factory=dict)
@@ -174,6 +178,8 @@ def merged(parts: Sequence[FieldUses]) -> FieldUses:
         unfollowed=frozenset(name for part in parts for name in part.unfollowed),
         seen=frozenset(name for part in parts for name in part.seen),
         texts=frozenset().union(*(part.texts for part in parts)),
+        casts=frozenset().union(*(part.casts for part in parts)),
+        behind_joins=frozenset().union(*(part.behind_joins for part in parts)),
     )
 
 

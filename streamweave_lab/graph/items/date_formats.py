@@ -47,6 +47,7 @@ _WORDS = (
     (r"jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec", "%b"),
     (r"[ap]m\b", "%p"),
     (r"\b(utc|gmt)$", "%Z"),
+    (r"(?<=[-+]\d{4} )[a-z]{3,5}$", "%Z"),
     (r"(?<=\d)z$|\+\d\d:?\d\d\b", "%z"),
     (r"(:[\d.,]+ ?|\s)-\d\d:?\d\d\b", r"\1%z"),
 )

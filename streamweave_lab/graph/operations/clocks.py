@@ -59,3 +59,10 @@ def parsed(expression: Expression) -> Clock:
 def from_epoch(_expression: Expression) -> Clock:
     """The result is in UTC."""
     return Clock(UTC, is_from_epoch=True)
+
+
+def zone_of_step(expression: Expression) -> tzinfo | None:
+    """Return the zone in which an operation moves its time, if that is known and its clocks change."""
+    timed = [each._clock.zone for each in expression._inputs if each._clock.zone]
+    is_step = expression._operation.clock is moved and len(set(timed)) == 1
+    return timed[0] if is_step and timed[0].utcoffset(None) is None else None

@@ -52,7 +52,7 @@ _OF_TEXTS_AND_TIMES = (
     ("tz_convert astimezone", '.dt.convert_time_zone("Europe/Berlin")'),
     ("tz_localize", '.dt.replace_time_zone("Europe/Berlin")'),
     ("days seconds total_days total_hours total_minutes", ".dt.total_seconds(), and divide it"),
-    ("add shift add_months date_add", '.dt.offset_by("1mo")'),
+    ("add_months date_add", '.dt.offset_by("1mo")'),
     ("from_epoch fromtimestamp", 'sw.from_epoch("ts", time_unit="ms")'),
 )
 _METHOD_BY_UFUNC = {

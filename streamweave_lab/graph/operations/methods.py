@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.graph.fields.on_rows import Function, function_of
 from streamweave_lab.graph.fields.uses import Use
-from streamweave_lab.graph.values.dates import on_clock_of
+from streamweave_lab.graph.operations.clocks import zone_of_step
+from streamweave_lab.graph.values.dates import on_clock_of, stepped_in
 from streamweave_lab.graph.values.equality import disambiguate_time
 from streamweave_lab.graph.values.node_warnings import current_node_warnings, warn_once
 from streamweave_lab.showing import show
@@ -89,6 +90,8 @@ def of_values(expression: Expression) -> Callable[..., Any]:
     operation: Any = expression._operation
     python, checked = operation.python, operation.subject.checked
 
+    if zone := zone_of_step(expression):
+        python = partial(_in_zone, zone, python)
     if operation.reads_zone:
         checked = partial(_with_zone, expression, checked)
 
@@ -101,6 +104,10 @@ def of_values(expression: Expression) -> Callable[..., Any]:
             raise ValueError(f"{expression}: {error}; or connect the port error") from None
 
     return apply
+
+
+def _in_zone(zone: tzinfo, step: Callable[..., Any], value: Any, *arguments: Any) -> Any:
+    return stepped_in(zone, lambda start: step(start, *arguments), value)
 
 
 def _with_zone(expression: Expression, checked: Function, value: Any) -> Any:

@@ -8,12 +8,12 @@ from __future__ import annotations
 import math
 import operator
 from collections.abc import Callable
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal
 from numbers import Integral
 from typing import Any
 
-from streamweave_lab.graph.values.dates import as_time
+from streamweave_lab.graph.values.dates import as_time, on_clock_of, stepped_in
 from streamweave_lab.graph.values.equality import disambiguate_time
 from streamweave_lab.graph.values.kinds import GIVE_TYPES, INSTANT, NUMBER, alike, kind_of_value
 from streamweave_lab.graph.values.missing import is_missing
@@ -47,6 +47,18 @@ def calculated(apply: Callable[[Any, Any], Any], one: Any, other: Any) -> Any:
     if isinstance(result, complex) and not isinstance(one, complex) and not isinstance(other, complex):
         return None
     return None if is_missing(result) else result
+
+
+def calculated_in(zone: tzinfo, apply: Callable[[Any, Any], Any], one: Any, other: Any, *, both: bool) -> Any:
+    """Like `calculated`, if a time without a zone is in a source's `zone=`. Of two times, that must hold for `both`."""
+    one_is_local, other_is_local = (isinstance(each, datetime) and each.tzinfo is None for each in (one, other))
+    if one_is_local and isinstance(other, timedelta):
+        return stepped_in(zone, lambda start: calculated(apply, start, other), one)
+    if other_is_local and isinstance(one, timedelta):
+        return stepped_in(zone, lambda start: calculated(apply, one, start), other)
+    if one_is_local and other_is_local and both:
+        return calculated(apply, on_clock_of(zone, one), on_clock_of(zone, other))
+    return calculated(apply, one, other)
 
 
 def _has_fixed_length(step: Any) -> bool:

@@ -148,6 +148,23 @@ def on_clock_of(zone: tzinfo, value: date) -> datetime:
     return moment if moment.tzinfo else datetime.combine(moment, moment.time(), zone)
 
 
+def stepped_in(zone: tzinfo, step: Callable[[Any], Any], value: Any) -> Any:
+    """Return `step(value)`, made on the clock of a source's `zone=`. A time without a zone stays without one.
+
+    A time that has only an offset from UTC is in the zone if the zone has that offset then.
+    """
+    if not isinstance(value, datetime):
+        return step(value)
+    if value.tzinfo is not None:
+        is_in_zone = (
+            type(value.tzinfo) is timezone and value.utcoffset() and value.astimezone(zone).time() == value.time()
+        )
+        return step(value.astimezone(zone) if is_in_zone else value)
+    end = as_datetime(as_time(step(start := on_clock_of(zone, value))))
+    moved = value + (end.replace(tzinfo=None) - start.replace(tzinfo=None))  # which keeps pandas' own class
+    return moved if moved.fold == end.fold else moved.replace(fold=end.fold)
+
+
 def from_epoch(number: Any, time_unit: str = "s") -> date:
     """Return the time in UTC, without a zone, so many units after 1970 began; for days, a date. Raises: ValueError."""
     if time_unit not in MICROSECONDS_IN:

@@ -128,7 +128,7 @@ def _compiled(pattern: str) -> re.Pattern[str]:
 def _template(pattern: str, value: str) -> str:
     """Translate a replacement with groups such as $1 or ${name} for Python's `re`. Raises: ValueError.
 
-    A backslash is plain text, as in Polars, unless the replacement names a group in Python's way.
+    A backslash is plain text, as in Polars, unless the replacement names its groups only in Python's way.
     """
     compiled = _compiled(pattern)
 
@@ -140,6 +140,8 @@ def _template(pattern: str, value: str) -> str:
         return rf"\g<{group}>"
 
     is_pythons = re.search(r"\\(g<\w+>|\d)" if compiled.groups else r"\\(g<0>|0(?!\d))", value)
+    if any(match[1] or match[2] for match in _GROUP.finditer(value)):  # it is written for Polars
+        is_pythons = None
     escaped = _WHOLE_MATCH.sub(r"\1\\g<0>", value) if is_pythons else value.replace("\\", "\\\\")
     try:
         compiled.sub(template := _GROUP.sub(translated, escaped), "")

@@ -39,9 +39,16 @@ def doubt_about_order(given: Arrays, returned: Arrays, node: str, *, has_times: 
     added = [array for name, array in returned.items() if name not in given]
     renamed = [(old, new) for new in added for old in dropped if old.type == new.type]
     for old, new in (*pairs, *renamed):
-        if not old.equals(new) and _have_same_rows([(old, new), *kept]) and len(pc.unique(old)) >= _FEWEST_VALUES:
+        if not old.equals(new) and _have_same_rows([(old, new), *kept]) and not _may_be_calculated(old, new):
             return f"its function seems to sort its rows, so they may get each other's event times; {_REMEDY}"
     return None
+
+
+def _may_be_calculated(old: Any, new: Any) -> bool:
+    """Return whether values are few, or repeat and always become the same ones, as with `(day + 1) % 7`."""
+    values = len(pc.unique(old))
+    pairs = pa.table({"old": old, "new": new}).group_by(["old", "new"]).aggregate([])
+    return values < _FEWEST_VALUES or values == len(pairs) <= len(old) / 2
 
 
 def _have_same_rows(pairs: list[tuple[Any, Any]]) -> bool:

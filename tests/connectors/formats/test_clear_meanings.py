@@ -123,13 +123,35 @@ def test_a_time_without_a_zone_counts_as_seconds(any_file):
 @pytest.mark.parametrize("fold", [sw.max, sw.sum])
 def test_amounts_with_units_are_refused_until_their_type_is_given(table, fold):
     rows = [{"n": 1, "price": "$9"}, {"n": 2, "price": "$10.50"}]
-    with pytest.raises(RunFailedError, match=r"types=\{'price': float\}"):
+    with pytest.raises(RunFailedError, match=r"types=\{'\w+': float\}"):
         total(table(rows), fold("price"))
+    assert total(table(rows), fold(col("price").cast(float))) in (10.5, 19.5)
     assert total(table(rows, types={"price": float}), fold("price")) in (10.5, 19.5)
     assert through(table(rows, types={}))[0]["price"] == "$9"
 
 
+def test_a_name_that_is_read_behind_a_join_changes_no_header(saved):
+    left, right = (
+        CSV(name, saved(f"t,id,{header}\n1,1,{amount}\n", f"{name}.csv"), time="t")
+        for name, header, amount in (("l", "Amount", 10), ("r", "amount", 99))
+    )
+    join = sw.IntervalJoin("j", on="id", within=(0, 5), flat=True)
+    paths = left >> join.left, right >> join.right, join >> sw.Filter("f", col("amount") > 0) >> sw.Collect("out")
+    [row] = sw.Graph("g", *paths).run_to_end()["out"].items
+    assert (row["Amount"], row["amount"]) == (10, 99)
+
+
 # --- JSON ---
+
+
+def test_texts_that_work_as_they_are_stay_texts(objects):
+    rows = [{"id": "007", "day": "20240301"}, {"id": "12", "day": "20240302"}]
+    assert through(objects(rows), sw.Assign("a", n=col("id").cast(int)))[0] == rows[0] | {"n": 7}
+    assert total(objects(rows), sw.max("day")) == "20240302"
+
+
+def test_a_word_that_is_given_as_missing_is_none_in_every_field(objects):
+    assert through(objects([{"a": "n/a", "b": "-", "c": 1}], missing=["n/a"])) == [{"a": None, "b": "-", "c": 1}]
 
 
 @dataclass
@@ -237,6 +259,7 @@ def test_resumed_json_lines_know_their_decimal_mark(saved):
     [
         "user::rating\n1::5\n2::4\n",
         "id::title::genres\r\n1::Toy Story::Comedy|Kids\r\n2::Heat, The::Crime\r\n3::Up: Again::\r\n",
+        "id::name::n\n1::Doe, John|x::2\n2::Roe, Jane|y::3\n",
         "id::note::n\n1::a:::2\n",
     ],
 )

@@ -1,7 +1,6 @@
 """A column has one type, wherever its first value is. Where a stream cannot know that in time, a warning says so."""
 
 import gzip
-import json
 from datetime import date
 
 import pytest
@@ -150,7 +149,7 @@ def test_a_sheet_that_stores_codes_as_numbers_and_as_texts_warns_without_types(s
 
 @pytest.mark.parametrize(
     ("kind", "files"),
-    [(Logfmt, ["zip=10115\nzip=01067\n"]), (JSONLines, [json.dumps({"zip": code}) for code in CODES[:2]])],
+    [(Logfmt, ["zip=10115\nzip=01067\n"]), (JSONLines, ['{"zip": "9"}\n{"zip": "10115"}', '{"zip": "01067"}'])],
 )
 def test_logs_and_json_warn_if_an_ordered_field_gets_two_types(saved, kind, files):
     paths = [saved(text, f"{n}.log") for n, text in enumerate(files)]

@@ -9,6 +9,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.connectors import CSV, XLSX, JSONArray, JSONLines
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.items.date_formats import format_advice
 
 SOURCES = [partial(kind, "rows", __file__) for kind in (CSV, XLSX, JSONArray, JSONLines)]
 TAKERS = [partial(make, time="at") for make in (partial(sw.SetTime, "timed"), *SOURCES)]
@@ -69,6 +70,10 @@ def test_an_unusual_format_that_gives_right_times_is_taken(right):
     assert format(datetime.strptime(text, right), right) == text
     for make in TAKERS:
         make(date_format=right)
+
+
+def test_the_format_for_a_log_of_go_fits_summer_and_winter():
+    assert format_advice("2024-01-05 10:00:00 -0500 EST") == "date_format='%Y-%m-%d %H:%M:%S %z %Z'"
 
 
 def test_only_event_times_need_a_year():

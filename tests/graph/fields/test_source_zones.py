@@ -4,6 +4,7 @@ from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pandas as pd
+import polars as pl
 import pytest
 from dateutil.relativedelta import relativedelta
 
@@ -101,6 +102,35 @@ def test_a_reading_that_the_clocks_skip_is_the_instant_that_the_source_takes(kin
     step = sw.Assign("a", seen=at.dt.convert_time_zone(NEW_YORK), text=at.dt.strftime("%R"))
     row, _ = result_of(rides(kind, start=datetime(2024, 3, 10, 2, 30)) >> step)
     assert (row["seen"].isoformat(), row["text"]) == ("2024-03-10T03:30:00-04:00", "02:30")
+
+
+@pytest.mark.parametrize("kind", [list, pd.DataFrame])
+@pytest.mark.parametrize(
+    ("start", "step", "by"),
+    [
+        (datetime(2024, 3, 9, 12), at + timedelta(days=1), "24h"),
+        (datetime(2024, 3, 9, 12), timedelta(days=1) + at, "24h"),
+        (datetime(2024, 3, 10, 12), at - timedelta(days=1), "-24h"),
+        (datetime(2024, 11, 3, 0, 30), at + timedelta(hours=2), "2h"),
+        *((datetime(2024, 3, 9, 12), at.dt.offset_by(by), by) for by in ("24h", "1d", "1mo")),
+        (datetime(2024, 11, 3, 0, 30), at.dt.offset_by("2h"), "2h"),
+        ("2024-02-29T23:30-05:00", at.dt.offset_by("1mo"), "1mo"),
+    ],
+)
+def test_a_step_goes_by_the_clock_of_the_source(start, step, by, kind):
+    times = pl.Series([start]).str.to_datetime(time_zone=NEW_YORK) if isinstance(start, str) else pl.Series([start])
+    times = times.dt.replace_time_zone(NEW_YORK).dt.convert_time_zone("UTC")
+    end = times.dt.convert_time_zone(NEW_YORK).dt.offset_by(by).dt.convert_time_zone("UTC")[0]
+    for more in {}, {"span": sw.col("to") - at.cast(datetime)}:
+        columns = {"to": step, "seen": sw.col("to").dt.convert_time_zone("UTC")} | more
+        row, _ = result_of(rides(kind, start=start) >> sw.Assign("a", **columns))
+        assert (row["seen"], row["to"].tzinfo is None) == (end, isinstance(start, datetime))
+    assert row["span"] == end - times[0]
+
+
+def test_a_function_and_a_key_beside_a_known_zone_need_no_binding():
+    window = sw.Window("w", lambda pane: len(pane.items), sw.Tumbling("1h"), key="at")
+    assert result_of(rides() >> window)[0] == 40
 
 
 def test_a_time_that_counts_from_the_epoch_is_in_utc_whatever_zone_is_given():

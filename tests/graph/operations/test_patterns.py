@@ -16,12 +16,12 @@ WORDS = ["हिन्दी भाषा", "Mu\u0308ller_2, e\u0301", "می\u20
     ("pattern", "value", "result"),
     [
         (r"(\d+)-(\d+)", r"\2/\1", "03/2024"),
-        (r"(?P<year>\d+)-(\d+)", r"\g<year>0\t$2", "20240\t03"),
+        (r"(?P<year>\d+)-(\d+)", r"\g<year>0\t\2", "20240\t03"),
         (r"(\d+)-", r"$\1\\", "$2024\\03"),
         (r"(\d+)-", r"<\0>\\0", "<2024->\\003"),
         ("2024", r"[\0]", "[2024]-03"),
         ("2024", r"C:\1\new", r"C:\1\new-03"),
-        (r"(\d+)-", r"C:\new\$1", r"C:\new\202403"),
+        (r"(\d+)-", r"C:\1\new\$1", r"C:\1\new\202403"),
     ],
 )
 def test_a_backslash_is_plain_text_unless_the_value_names_a_group_with_one(pattern, value, result):

@@ -4,9 +4,11 @@ import asyncio
 import json
 import random
 import warnings
+from contextlib import nullcontext
 from datetime import date
 from decimal import Decimal
 from functools import partial
+from unittest.mock import patch
 
 import openpyxl
 import pyarrow as pa
@@ -246,6 +248,47 @@ def test_a_rule_finds_its_column_in_another_spelling_and_leaves_the_header(tmp_p
 def test_rules_read_numbers_alike_on_columns(tmp_path, cells, least, kept):
     text = "n,price\n" + "".join(f'1,"{each}"\n' for each in cells) * 1000
     assert gate(tmp_path, text, price >= least, sw.Count("out"))["out"].count == 1000 * kept
+
+
+def test_the_broken_rows_of_a_gate_fit_a_table(tmp_path):
+    (tmp_path / "in.csv").write_text("n,price\n1,-2.5\n2,abc\n3,4.5\n4,\n")
+    checks = sw.Expect("checks", positive=price > 0, at_least=0)
+    paid = checks.valid >> sw.Assign("twice", twice=price * 2) >> sw.Count("out")
+    bad = checks.broken >> ParquetFile("bad", tmp_path / "bad.parquet")
+    sw.Graph("shop", CSV("in", tmp_path / "in.csv") >> checks, paid, bad).run_to_end()
+    assert pq.read_table(tmp_path / "bad.parquet")["price"].to_pylist() == ["-2.5", "abc", None]
+
+
+def test_a_function_that_gets_the_text_of_a_checked_number_has_a_warning_until_the_type_is_given(tmp_path, recwarn):
+    (tmp_path / "in.csv").write_text("n,price\n1,10\n")
+    steps = (
+        sw.Expect("checks", positive=price > 0) >> sw.Map("twice", lambda row: row["price"] * 2) >> sw.Collect("out")
+    )
+    assert sw.Graph("shop", CSV("in", tmp_path / "in.csv", types={"price": int}) >> steps).run_to_end()[
+        "out"
+    ].items == [20]
+    assert not recwarn
+    with pytest.warns(RuntimeWarning, match="a function gets the column 'price' as text"):
+        sw.Graph("shop", CSV("in", tmp_path / "in.csv") >> steps).run_to_end()
+
+
+def test_a_rule_that_is_no_condition_and_raises_only_breaks():
+    checks = sw.Expect("checks", is_number=price.cast(float), at_least=0)
+    rows = sw.Replay("rows", [{"price": "1"}, {"price": "abc"}])
+    assert sw.Graph("shop", rows >> checks, checks.valid >> sw.Count("out")).run_to_end()["out"].count == 1
+
+
+@pytest.mark.parametrize(("source", "lines"), [(CSV, ["id,x", "1,a", "1,b"]), (Logfmt, ["id=2", "id=1", "id=1"])])
+@pytest.mark.parametrize("is_earlier", [False, True])
+def test_a_source_that_an_earlier_release_began_goes_on_converting(tmp_path, source, lines, is_earlier):
+    path = tmp_path / "in.txt"
+    path.write_text(f"{lines[0]}\n{lines[1]}\n")
+    graph = sw.Graph("shop", source("in", path) >> sw.Expect("checks", known=sw.col("id") > 0) >> sw.Collect("out"))
+    options = {"store": tmp_path / "shop.db", "resume": True, "at_end": "suspend"}
+    with patch("streamweave_lab.connectors.files.read.source_base.GivesTexts", int) if is_earlier else nullcontext():
+        graph.run_to_end(**options)
+    path.write_text("\n".join(lines) + "\n")
+    assert graph.run_to_end(**options)["out"].items[-1]["id"] == (1 if is_earlier else "1")
 
 
 def test_an_unproven_point_is_not_guessed_in_a_file_with_semicolons(tmp_path):

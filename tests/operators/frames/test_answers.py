@@ -142,6 +142,9 @@ def test_a_function_that_sorts_timed_rows_gets_a_warning(form, library, f):
 
 def test_values_of_one_column_may_turn_into_each_other():
     rows = [{"at": n, "flag": n % 2 == 0} for n in range(20)]
+    days = [{"at": n, "day": n % 7} for n in range(14)]
+    events = graph(days, lambda frame: (frame[["day"]] + 1) % 7, time="at").run_to_end().events
+    assert "data.rows_reordered" not in [each.event for each in events]
     run = graph(rows, lambda frame: ~frame[["flag"]], time="at").run_to_end()
     assert run["out"].items == [{"flag": not row["flag"]} for row in rows]
 

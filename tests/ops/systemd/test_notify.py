@@ -311,7 +311,7 @@ def test_without_a_manager_nothing_is_done() -> None:
 def test_in_a_jupyter_kernel_that_a_service_began_nothing_is_said(
     manager: Manager, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    kernel = SimpleNamespace(IPKernelApp=SimpleNamespace(initialized=lambda: True))
+    kernel = SimpleNamespace(IPKernelApp=SimpleNamespace(initialized=lambda: True, instance=SimpleNamespace))
     monkeypatch.setitem(sys.modules, "ipykernel.kernelapp", kernel)
 
     async def main() -> None:

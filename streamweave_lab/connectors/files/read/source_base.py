@@ -37,7 +37,7 @@ from streamweave_lab.connectors.files.read.reader import KnownFile, Reader
 from streamweave_lab.connectors.files.read.resharding import redistribute_states
 from streamweave_lab.connectors.files.read.still_there import what_is_missing
 from streamweave_lab.connectors.files.urls import Url
-from streamweave_lab.connectors.formats.findings import Findings
+from streamweave_lab.connectors.formats.findings import EARLIER_RELEASE, Findings
 from streamweave_lab.connectors.formats.record_types import fields_of
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError
@@ -45,6 +45,7 @@ from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, time_function
+from streamweave_lab.graph.fields.uses import GivesTexts
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Since, lag_and_idle_after
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
@@ -290,6 +291,8 @@ class FileSourceBase(InSplits[T], Divisible):
         self._splits.settle()
         state = dict(self._reader.snapshot())
         findings = dict(self._findings.known)
+        if isinstance(self, GivesTexts):
+            findings[EARLIER_RELEASE] = self._findings.is_from_earlier_release
         if findings:
             state["findings"] = findings
         if self._partition_types is not None:
@@ -344,6 +347,7 @@ class FileSourceBase(InSplits[T], Divisible):
         files = self._files
         self._has_several = files.is_multi_file
         self._findings = Findings(state and state.get("findings"))  # what is learned about the format, and warnings
+        self._findings.is_from_earlier_release = self._findings.known.pop(EARLIER_RELEASE, state is not None)
         # A checkpoint of an earlier version lacks "partitions". Folder columns then stay text, because the state of
         # later nodes has them as text.
         partition_kinds = {} if state is None else state.get("partitions")

@@ -117,8 +117,10 @@ class JSONLines(FileSource[Value], GivesJSON):
     fields have these types: str, int, float, bool, datetime, date or time.
 
     Numbers in quotes, and words such as "n/a", are read as by `CSV`, also with `decimal` and `missing`: in the fields
-    that `types` declares as numbers, and in those that the graph calculates with or orders by name, if the first
-    objects show numbers there. Whole numbers in quotes stay text where `+` may be meant to join them.
+    that `types` declares as numbers, and in those that the graph calculates with or orders, by name and without a
+    cast, if the first objects show numbers there. Whole numbers in quotes stay text where `+` may be meant to join
+    them, and so do ordered ones of one width, such as "20240301". In dicts, the words that you give as `missing` become
+    None in every field.
 
     These rules do not apply to nested fields. The field names of `types` must match the keys exactly. Otherwise, items
     are the values that `json.loads` returns. Use `JSONArray` for a file that holds one array.

@@ -224,7 +224,7 @@ class XLSX(RecordSource, GivesTexts):
                 # Strip the spaces around those names that the graph uses, or around all if a table node gets the rows.
                 named = {*uses.by_name, *filter(None, uses.seen), *(self._given_types or ())}
                 names = trimmed(found_header.names, named, always=uses.is_table)
-                found_header = found_header._replace(names=as_named(names, named, uses.texts))
+                found_header = found_header._replace(names=as_named(names, named - uses.behind_joins, uses.texts))
             # `found_header.start` is the index of the first row of data. In "continental" data, 1.234 may mean 1234.
             spelling = self._spelling._replace(
                 prefer_point=not is_continental(texts[found_header.start :]), has_zone=expects_dates(self.time)

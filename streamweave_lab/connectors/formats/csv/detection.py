@@ -68,7 +68,8 @@ def detect_dialect(
     ]
     if of_known_width := [each for each in trials if each.width == width]:
         trials = of_known_width
-    if "::" in lines[0] and all(each.score < 1 for each in trials):
+    has_ids = len(lines) > 2 and all(re.match(r"\d+::", line) for line in lines[1:3])
+    if "::" in lines[0] and (has_ids or all(each.score < 1 for each in trials)):
         # Names and IPv6 addresses have "::" too, so a table must have a number, and a header or three fields.
         colons = _best_quoting(lines, default._replace(delimiter="::"), given)
         if colons.score > 0.9 and _count_values(colons) and (colons.width > 2 or _divides_names(colons)):

@@ -169,7 +169,9 @@ class CSVParser(GuessingParser[Any]):
             self._check_header(records[header.start - 1])
             # Strip spaces around the names, where the graph expects them without.
             names = trimmed(header.names, self._options.named, always=self._options.uses.is_table)
-            header = header._replace(names=as_named(names, self._options.named, self._options.texts))
+            header = header._replace(
+                names=as_named(names, {*self._options.named} - self._options.uses.behind_joins, self._options.texts)
+            )
         self._layout = _describe_layout(dialect, header, records)
         self._is_continental = dialect.delimiter != "," and is_continental(rows[header.start :])
         self._set_up_table(dialect, header.names)

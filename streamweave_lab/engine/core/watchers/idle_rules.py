@@ -12,7 +12,6 @@ from contextlib import suppress
 from types import FunctionType
 from typing import Any
 
-from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.fields.checked_cells import reads_in
 from streamweave_lab.graph.fields.expressions import Expression, col
 from streamweave_lab.graph.fields.fields import absent_as_missing, hint_for, names_in, similar_names
@@ -26,20 +25,6 @@ FIRST_ITEMS = 1000
 """The results of a rule are looked at for so many items."""
 
 
-class _AskedRow(dict[Any, Any]):
-    """A row for a function, which notes the names that are asked for with `get` or `in`."""
-
-    asked: set[Any]
-
-    def get(self, name: Any, default: Any = None) -> Any:
-        self.asked.add(name)
-        return super().get(name, default)
-
-    def __contains__(self, name: Any) -> bool:
-        self.asked.add(name)
-        return super().__contains__(name)
-
-
 class IdleRule:
     """The evidence about one rule. `test` is its function."""
 
@@ -47,22 +32,17 @@ class IdleRule:
         self._test = test
         self._expression = expression = expression_of(test)
         reads = [] if expression is None else [*reads_in(expression, Use.TRUTH, expression)]
-        self._unseen = {repr(field): field for field, _, _ in reads}
+        fields = [*(field for field, _, _ in reads), *map(col, _optional_names(test) if expression is None else ())]
+        self._unseen = {repr(field): field for field in fields}
         """The fields and nested fields that no item has had so far, by their text."""
         self._valued = {repr(field) for field, use, _ in reads if use is not Use.TESTS_MISSING}
         """Those whose values the rule needs. Of another, it may well demand that it is absent."""
         self._lacking: dict[str, Any] = {}
         """For each unseen field: an item, or an outer value, that lacks it."""
-        self._asked: set[Any] = set()
-        self._known: set[Any] = set()
         self._odd_type = ""
 
     def call(self, item: Any) -> Any:
-        """Call a rule that is a function, and note what it asks for and returns."""
-        # A function that looks at the class of a row must get a plain dict.
-        if type(item) is dict and "type" not in getattr(getattr(self._test, "__code__", None), "co_names", ()):
-            item = _AskedRow(item)
-            item.asked = self._asked
+        """Call a rule that is a function, and note what it returns."""
         return self._noted(self._test(item))
 
     def _noted(self, result: Any) -> Any:
@@ -74,9 +54,7 @@ class IdleRule:
 
     def look(self, items: Sequence[Any], first: Callable[[], Sequence[Any]]) -> None:
         """See a batch. `first()` returns those of its items that are among the first, as the rule has read them."""
-        self._unseen |= {repr(col(name)): col(name) for name in self._asked - self._known if type(name) is str}
-        self._known |= self._asked
-        with absent_as_missing(), suppress(*user_failure()):  # such an error has broken the rule, which is reported
+        with absent_as_missing(), suppress(Exception):  # such an error has broken the rule, which is reported
             for text, field in [*self._unseen.items()]:
                 owners: Iterable[Any] = items[:1] if isinstance(items, InColumns) else items
                 if not field._is_field:
@@ -107,6 +85,17 @@ class IdleRule:
                 f"time, so use sw.Deduplicate against repeated values"
             )
         return None
+
+
+def _optional_names(test: object) -> list[str]:
+    """Return the texts that a function's code gives to `get` or `in`. They can only add a warning."""
+    steps = [*dis.get_instructions(test)] if isinstance(test, FunctionType) else []
+    return [
+        text.argval
+        for before, text, after in zip(steps, steps[1:], [*steps[3:], None], strict=False)
+        if text.opname == "LOAD_CONST" and type(text.argval) is str
+        if before.argval == "get" or (after is not None and after.opname == "CONTAINS_OP")
+    ]
 
 
 def _is_constant(test: object, expression: Expression | None) -> bool:
