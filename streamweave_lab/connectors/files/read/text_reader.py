@@ -19,6 +19,7 @@ from streamweave_lab.connectors.files.byte_input import THREAD_POLL_SECONDS, Byt
 from streamweave_lab.connectors.files.read import text_file
 from streamweave_lab.connectors.files.read.reader import SAMPLED_FILES, Reader
 from streamweave_lab.connectors.files.urls import Url
+from streamweave_lab.connectors.formats.findings import Findings
 from streamweave_lab.errors import GraphError
 
 if TYPE_CHECKING:
@@ -28,10 +29,10 @@ if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.splits import Splits
     from streamweave_lab.connectors.files.file_set import File, FileSet
     from streamweave_lab.connectors.files.read.text_file import TextFile
-    from streamweave_lab.connectors.formats.findings import Findings
 
 _UNFINISHED = "is sampling"
 """A key of the findings, by which a run that is interrupted while it samples does so again."""
+_FIRST_LINES = 60
 _BYTES_AHEAD = 32 * 2**20
 """How far all sampled files together are searched for the values of columns that begin empty."""
 
@@ -137,6 +138,8 @@ class TextReader(Reader):
         first_files = [
             file for file in islice(files(), SAMPLED_FILES) if not (is_single and isinstance(file.place, Url))
         ]
+        if is_single and not (first_files and (yield from self._may_begin_empty(first_files[0]))):
+            return
         names = tuple(file.name for file in first_files)
         findings, shared = self._findings, self._node._shared_by_parts
         if shared and names in shared:  # another shard of this process has sampled them, and gives the warnings
@@ -161,6 +164,19 @@ class TextReader(Reader):
         del findings.known[_UNFINISHED]
         if shared is not None and findings.known:
             shared[names] = deepcopy((findings.known, findings.fractions))
+
+    def _may_begin_empty(self, file: File) -> Steps[bool]:
+        """Return whether a column of a local file has no value in its first lines. A whole sample takes longer."""
+        text = self._new_text(file)
+        text.parser.findings = Findings()  # so few lines must decide nothing
+        with suppress(OSError, ValueError, GraphError), closing(self._open_input(file, text)) as opened:
+            yield from opened.skip_to(0)
+            lines = (opened.read(text_file.CHUNK_BYTES) or b"").splitlines(keepends=True)
+            if len(lines) > _FIRST_LINES:
+                text.feed(b"".join(lines[:_FIRST_LINES]), opened)
+                text.begin(complete=False)
+                return text.parser._looks_ahead()
+        return True
 
 
 def _look_ahead(text: TextFile, file: ByteInput, chunks: Iterator[int], *, may_grow: bool) -> Steps[None]:
