@@ -14,7 +14,7 @@ from streamweave_lab.showing import some_of
 
 NAME_THE_TYPES = "give the source types= to decide it, such as types={{{name!r}: float}} or types={{{name!r}: str}}"
 """The end of a warning, with the place `{name}` for a column."""
-EARLIER_RELEASE = "began before 0.6"
+EARLIER_RELEASE = "rules convert"
 """The key under which a checkpoint has `Findings.is_from_earlier_release`. Earlier releases did not write it."""
 _NAMES_SHOWN = 5
 _WORD_BY_KIND = dict.fromkeys(("int", "float"), "numbers") | {
