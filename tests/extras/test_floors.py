@@ -169,7 +169,12 @@ def all_ancient(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 def test_each_floor_of_an_extra_is_checked_unless_older_versions_work(extra: str):
     command = shlex.split(too_old(extra, MODULES[extra]).partition(": ")[2])
     checked = {Requirement(word).name for word in command if ">=" in word}
-    assert checked == {each.name for each in own_requirements(extra)} - {"streamweave_lab", "ipykernel", "orjson"}
+    assert checked == {each.name for each in own_requirements(extra)} - {
+        "streamweave_lab",
+        "ipykernel",
+        "orjson",
+        "psycopg",
+    }
 
 
 @pytest.mark.usefixtures("all_ancient")
