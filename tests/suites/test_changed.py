@@ -115,6 +115,15 @@ class TestHistory:
         repository.git("checkout", "--detach")
         assert repository.changes() == ["newest", "recent"]
 
+    def test_the_lock_counts_only_if_a_version_changes(self, repository):
+        lock = repository.root / "tests" / "locked.txt"
+        lock.parent.mkdir()
+        lock.write_text("a==1\n")
+        repository.commit("locked", 20)
+        for text, changed in ("a==1\nb==1\n", []), ("a==2\n", ["tests/locked.txt"]):
+            lock.write_text(text)
+            assert changed_since(repository.root, "HEAD") == changed
+
     def test_on_main_all_commits_that_are_not_pushed_have_changed(self, repository):
         repository.git("update-ref", "refs/remotes/origin/main", "HEAD~3")
         assert repository.changes() == ["newest", "old", "recent"]

@@ -7,6 +7,7 @@ from pathlib import Path
 
 RECENT_HOURS = 4
 """On main, the commits count that are at most so much older than the newest."""
+_LOCK = "tests/locked.txt"
 
 
 def git(root: Path, *arguments: str) -> str | None:
@@ -44,9 +45,14 @@ def base_of(root: Path) -> str | None:
 
 
 def changed_since(root: Path, base: str) -> list[str]:
-    """Return the files that differ from a commit, also uncommitted, new and deleted ones. A moved file counts twice."""
+    """Return the files that differ from a commit, also uncommitted, new and deleted ones. A moved file counts twice.
+
+    The lock does not count if it has only gained packages, because the other tests have the same versions as before.
+    """
     known = git(root, "diff", "--name-only", "--no-renames", "-z", base, "--")
     new = git(root, "ls-files", "--others", "--exclude-standard", "-z")
     if known is None or new is None:
         raise RuntimeError(f"git cannot compare with {base}; `git diff {base}` says why")
-    return sorted({*known.split("\0"), *new.split("\0")} - {""})
+    removed_lines = (git(root, "diff", "--numstat", base, "--", _LOCK) or "").split()[1:2]
+    unchanged = {"", _LOCK} if removed_lines == ["0"] else {""}
+    return sorted({*known.split("\0"), *new.split("\0")} - unchanged)
