@@ -184,8 +184,8 @@ SOMETIMES = {
 
 SIZES = [sw.Tumbling(seconds=10), sw.Sliding(seconds=10, every=10), sw.Session(gap=10), sw.Counting(10)]
 for size in (*SIZES, sw.ProcessingTime(10)):
-    for how in (sw.count(), len):
-        SOMETIMES[f"Window {size!r} {how!r}"] = (lambda f, size=size, how=how: sw.Window("n", how, size, key=f), "in")
+    for kind, how in ("fold", sw.count()), ("function", len):
+        SOMETIMES[f"Window {size!r} {kind}"] = (lambda f, size=size, how=how: sw.Window("n", how, size, key=f), "in")
 
 
 TIMED = {"IntervalJoin", "WindowJoin", "Enrich key", "Enrich table_key"}
