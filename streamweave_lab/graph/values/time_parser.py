@@ -130,6 +130,8 @@ def _in_format(text: str, date_format: str) -> datetime:
 
 def _with_zone_name(text: str, plain_format: str) -> datetime | None:
     """Return the time, or None if the text does not fit. Each of its words is tried for %Z. Raises: ZoneNameError."""
+    if "%d" in plain_format and not re.search("%[YyGcx]", plain_format):  # Python 3.13 warns, and may later refuse
+        text, plain_format = f"1900 {text}", f"%Y {plain_format}"
     before, has_name, after = plain_format.partition("%Z")
     last_words = re.findall(r"[A-Za-z]+(?:/[A-Z][\w+-]*)*|[-+]\d+$", text)[-_MOST_WORDS:] if has_name else [""]
     for name in reversed(last_words):

@@ -100,6 +100,10 @@ def test_a_field_that_is_declared_as_a_time_may_have_rarer_forms(text, moment):
     assert at.cast(datetime)({"at": text}) == moment
 
 
+def test_a_day_without_a_year_is_in_1900():
+    assert at.str.to_date("%d %b")({"at": "21 Jan"}) == date(1900, 1, 21)
+
+
 def test_text_is_a_date_unless_it_has_a_time_of_day():
     texts = "2025-01-21", "21 Jan 2025", "2025-01-21T12", "20250121T12"
     assert [type(at.dt.offset_by("1d")({"at": each})) for each in texts] == [date, date, datetime, datetime]
