@@ -50,7 +50,7 @@ class _Entry:
 
 _RUNS: dict[str, _Entry] = {}
 _OF_SESSIONS: dict[Session, dict[str, _Entry]] = {}
-"""What each session of an app has in place of `_RUNS`."""
+"""Each session of an app has its own runs here, in place of `_RUNS`."""
 
 
 def _table() -> dict[str, _Entry]:

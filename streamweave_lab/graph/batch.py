@@ -73,7 +73,7 @@ class Failure(Generic[T]):
 
 
 class ErrorText(str):
-    """What may be shown of an error in a redacted item. It begins with the error's class, and has no quotes."""
+    """The text that stands for an error in a redacted item. It begins with the error's class, and has no quotes."""
 
     __slots__ = ()
 

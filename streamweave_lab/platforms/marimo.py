@@ -82,7 +82,7 @@ class Session:
 
 
 class _Disposal:
-    """What marimo calls a lifecycle item of a cell."""
+    """A cell's lifecycle item, in the terms of marimo."""
 
     def __init__(self, callback: Callable[[], object]) -> None:
         self._callback = callback

@@ -258,7 +258,7 @@ class UsedTexts:
 
     def convert_all(self, items: list[Any]) -> list[Any]:
         """Do what `convert` does for each item, but faster if none has a text in these fields."""
-        with suppress(TypeError):  # some item is no dict
+        with suppress(TypeError):  # some item is not a dict
             if not any(str in set(map(type, map(dict.get, items, repeat(name)))) for name in self._columns):
                 return items
         return list(map(self.convert, items))

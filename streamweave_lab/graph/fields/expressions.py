@@ -484,7 +484,7 @@ class Expression:
 
     @cached_property
     def _clock(self) -> Clock:
-        """What is known of its times. For a field, the engine may set this; see `operations/clocks.py`."""
+        """The clock of its times. For a field, the engine may set this; see `operations/clocks.py`."""
         return self._operation.clock(self)
 
     @property

@@ -107,8 +107,10 @@ def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses], clock_bin
 
 def _reads_clocks(node: Node, with_clocks: Bind | None) -> bool:
     """Return whether some expression of a node, other than a key, has a field whose zone is known."""
+    if with_clocks is None:
+        return False
     found = (expression_of(read.reader) for read in facts_of(node).reads if read.use is not Use.KEY)
-    return with_clocks is not None and any(each is not None and with_clocks(each) is not each for each in found)
+    return any(each is not None and with_clocks(each) is not each for each in found)
 
 
 def _with_origins(origins: Mapping[str, CellOrigin], with_clocks: Bind | None, expression: Expression) -> Expression:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Clock(NamedTuple):
-    """What the graph shows about some times."""
+    """The facts that the graph gives about the times of an expression."""
 
     zone: tzinfo | None = None
     """The zone of those that have none."""

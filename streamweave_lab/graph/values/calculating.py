@@ -62,7 +62,7 @@ def calculated_in(zone: tzinfo, apply: Callable[[Any, Any], Any], one: Any, othe
 
 
 def _has_fixed_length(step: Any) -> bool:
-    """Return whether a step is no step of the calendar. That of a library shows it by what it does to two times."""
+    """Return whether a step always has the same length. An offset of a library is tried on two times to find out."""
     if kind_of_value(step) is not None or type(step).__module__ == "numpy":
         return True
     one, other = ((each + step) - each for each in _PROBES)

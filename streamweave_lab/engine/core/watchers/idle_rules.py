@@ -1,6 +1,6 @@
 """Warn of a rule of an Expect that holds without testing anything, such as one on a misspelt optional field.
 
-Clean data breaks no rule either, so that alone is no reason. The rule must also be a constant, give something other
+A rule that never breaks may simply have met clean data. The rule must also be a constant, give something other
 than a truth value, or ask for a field that no item has.
 """
 
