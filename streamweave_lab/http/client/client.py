@@ -147,6 +147,8 @@ class HttpClient:
         except httpx.TransportError:
             code = "tls" if url.startswith("http:") else None  # a TLS server cuts a plain connection
             raise LostError(f"the connection to {url} was cut", sent=True, code=code) from None
+        if self._client.is_closed:  # `close` misses a connection that is still being made
+            await answer.extensions["network_stream"].aclose()
         if answer.is_redirect or not answer.headers.get("content-type", "").startswith(_JSON_TYPES):
             raise _not_a_run_error(answer, url)
         try:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import random
 import socket
 import subprocess
 import sys
 import traceback
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -15,11 +17,11 @@ import httpx
 import pytest
 
 from streamweave_lab.errors import NotAllowedError, UnreachableError
-from streamweave_lab.http.client.client import Bearer, address, bearer, trusted
+from streamweave_lab.http.client.client import Bearer, HttpClient, address, bearer, trusted
 from streamweave_lab.http.client.remote_run import attach
 from tests.http.helpers import TOKEN, Process, Speed, running
 from tests.messages import mentions, wording
-from tests.waiting import wait_until
+from tests.waiting import until, wait_until
 
 WRONG = "another-token-that-is-wrong"
 
@@ -203,3 +205,27 @@ def test_an_unknown_host_is_named_whatever_the_system_says(monkeypatch: pytest.M
     monkeypatch.setattr(socket, "getaddrinfo", unknown)
     with pytest.raises(UnreachableError, match=wording("there is no such host")):
         attach("http://run.invalid", TOKEN)
+
+
+@pytest.mark.parametrize("turns", range(1, 12))
+def test_a_client_that_is_closed_while_it_connects_leaves_no_connection_open(turns: int) -> None:
+    async def main() -> None:
+        hung_up = asyncio.Event()
+
+        async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            with closing(writer), suppress(OSError):
+                while await reader.read(10_000):
+                    writer.write(b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}")
+            hung_up.set()
+
+        async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:
+            client = HttpClient(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", Bearer(None), True)
+            request = asyncio.create_task(client.get("/status"))
+            for _ in range(turns):
+                await asyncio.sleep(0)
+            await client.close()
+            with suppress(UnreachableError):
+                await request
+            await until(hung_up.is_set)
+
+    asyncio.run(main())
