@@ -11,9 +11,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from concurrent.futures import Future, wait
+from itertools import chain
 from threading import Event
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
+from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.byte_input import THREAD_POLL_SECONDS
 from streamweave_lab.connectors.files.input_size import InputSize
 from streamweave_lab.connectors.files.places import Content
@@ -31,6 +33,8 @@ T = TypeVar("T")
 
 SAMPLED_FILES = 16
 """How many files of a folder each shard (a parallel copy of the graph) samples, so that all detect the same format."""
+_HEADER_SECONDS = 2.0
+"""For how long `read_header` may block."""
 _PEER_POLL_SECONDS = 0.05
 """After how many seconds a shard that is far ahead asks the others again."""
 _BLOCKING_WAITS = 20
@@ -101,6 +105,14 @@ class Reader:
             if not self._splits.is_waiting:
                 return
             yield _PEER_POLL_SECONDS
+
+    def read_header(self) -> None:
+        """Read until the findings have the columns, or the first items have come without any. This blocks."""
+        deadline = SYSTEM_CLOCK.now() + _HEADER_SECONDS
+        for seconds in chain(self.prepare(), self.read()):
+            if "columns" in self._findings.known or self._splits.merge.left or SYSTEM_CLOCK.now() > deadline:
+                return
+            self._stop.wait(min(seconds, _PEER_POLL_SECONDS))
 
     def stop_reading(self) -> int:
         """At a run's end, put input that cannot be read again into the splits. Return how many items wait there."""

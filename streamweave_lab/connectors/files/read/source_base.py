@@ -150,7 +150,24 @@ class FileSourceBase(InSplits[T], Divisible):
         types = getattr(getattr(self, "_csv_options", self), "types", getattr(self, "_types", None))
         if isinstance(types, type):
             return [field.name for field in fields_of(types)]
+        return self._columns_found() or self._columns_by_looking()
+
+    def _columns_found(self) -> list[str]:
         return [*self._findings.known.get("columns", ("", ()))[1]] if hasattr(self, "_findings") else []
+
+    def _columns_by_looking(self) -> list[str]:
+        """Read the header of the first local file with a copy of the source, because another shard may have it."""
+        looker = copy(self)
+        looker._part = looker._other_shards = looker._lead_limits = None
+        looker.follow = False
+        if self._reader is None:
+            looker._base = self._drawn_in
+        if not looker._files.is_local or looker._files.is_pipe:
+            return []
+        # The shard that reads the file reports its errors.
+        with suppress(OSError, ValueError, GraphError), closing(looker._reader_for(None, notices=None)) as reader:
+            reader.read_header()
+        return looker._columns_found()
 
     @property
     def _files(self) -> FileSet:

@@ -8,7 +8,8 @@ import pyarrow as pa
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.connectors import CSV, Parquet
+from streamweave_lab.connectors import CSV, JSONLines, Parquet
+from streamweave_lab.graph.facts import facts_of
 
 LEFT = pd.DataFrame({"at": [1], "id": [1], "amount": [5], "who": ["a"]})
 RIGHT = pd.DataFrame({"at": [2, 3], "id": [2, 3], "amount": [7, 8]})
@@ -44,10 +45,10 @@ SILENT = {
 }
 
 
-def outer(join, left, right):
+def outer(join, left, right, **where):
     out = sw.Collect("out")
     ends = (port >> out for port in (join.out, join.left_only, join.right_only))
-    return sw.Graph("job", left >> join.left, right >> join.right, *ends).run_to_end()["out"].items
+    return sw.Graph("job", left >> join.left, right >> join.right, *ends).run_to_end(**where)["out"].items
 
 
 def records(frame):
@@ -95,3 +96,32 @@ def test_a_left_side_whose_fields_nobody_knows_gets_one_warning(join, recwarn):
 def test_no_warning_comes_if_no_field_can_be_in_the_wrong_column(left, right, recwarn):
     outer(JOINS[0](), replay("left", left), replay("right", right))
     assert not any("sw.Select" in str(each.message) for each in recwarn)
+
+
+@pytest.mark.parametrize("side", ["left", "right"])
+@pytest.mark.parametrize("name", ["one.csv", "*.csv", "one.parquet", "*.parquet"])
+@pytest.mark.filterwarnings("ignore:.*match")
+def test_a_shard_that_gets_no_row_of_a_file_has_its_columns(name, side, tmp_path):
+    many = pd.DataFrame({"at": 1, "id": range(40), "amount": 7})
+    LEFT.to_csv(tmp_path / "one.csv", index=False)
+    LEFT.to_parquet(tmp_path / "one.parquet")
+    file = (CSV if name.endswith("csv") else Parquet)("file", tmp_path / name, time="at")
+    sides = [(file, LEFT), (replay("many", many), many)]
+    (left, left_frame), (right, right_frame) = sides if side == "left" else sides[::-1]
+    rows = outer(JOINS[0](), left, right, shards=7)
+    expected = records(left_frame.merge(right_frame, on="id", how="outer", suffixes=("", "_right")))
+    assert sorted(rows, key=lambda row: row["id"]) == expected
+
+
+def test_a_source_that_has_not_started_looks_for_its_header_and_stays_as_it_was(tmp_path):
+    rows = pd.DataFrame({"at": 1, "id": range(50_000)})
+    rows.to_parquet(tmp_path / "a.parquet")
+    rows.to_json(tmp_path / "a.jsonl", orient="records", lines=True)
+    (tmp_path / "broken.parquet").write_text("at,id")
+    (tmp_path / "empty").mkdir()
+    parquet = Parquet("in", tmp_path / "a.parquet")
+    assert facts_of(parquet).field_names() == ["at", "id"]
+    assert facts_of(JSONLines("in", tmp_path / "a.jsonl")).field_names() == []
+    assert facts_of(Parquet("in", tmp_path / "broken.parquet")).field_names() == []
+    assert facts_of(CSV("in", tmp_path / "empty", follow=True)).field_names() == []
+    assert sw.Graph("job", parquet >> sw.Count("all")).run_to_end()["all"].count == len(rows)
