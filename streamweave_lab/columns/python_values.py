@@ -5,10 +5,12 @@ from __future__ import annotations
 from contextlib import suppress
 from datetime import timedelta, tzinfo
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import pyarrow as pa
 
 from streamweave_lab.clock import UTC_EPOCH
+from streamweave_lab.graph.checks.zones import find_zone
 
 _TICK_BY_UNIT = {"s": timedelta(seconds=1), "ms": timedelta(milliseconds=1), "us": timedelta(microseconds=1)}
 _MAX_TICKS = {unit: timedelta(days=4_000_000) // tick for unit, tick in _TICK_BY_UNIT.items()}
@@ -33,18 +35,15 @@ def _by_pyarrow(column: Any) -> list[Any]:
 
 
 def timestamps(column: Any, zone: tzinfo | None = None) -> list[Any]:
-    """Convert a column of timestamps. `zone` is the object for its zone, in the place of the one that pyarrow gives."""
+    """Convert a column of timestamps. `zone` is the object for its zone, instead of the one that its type names."""
     kind = column.type
     if kind.unit == "ns":
         with suppress(pa.ArrowInvalid):  # the cast fails if a time has nanoseconds; only then is pandas needed
             return timestamps(column.cast(pa.timestamp("us", kind.tz)), zone)
         return _by_pyarrow(column)
     if zone is None and kind.tz is not None:
-        # `as_py` imports pandas, so UTC does without it.
-        try:
-            zone = pa.lib.string_to_tzinfo("UTC") if kind.tz == "UTC" else pa.scalar(0, kind).as_py().tzinfo
-        except KeyError:  # from pytz, which older versions of pyarrow ask first
-            raise ValueError(f"the time zone {kind.tz!r} is not known") from None
+        # Older versions of pyarrow would ask pytz, whose zones cannot be stored and have no summer time after 2037.
+        zone = ZoneInfo("UTC") if kind.tz == "UTC" else find_zone(kind.tz)
     if kind.tz in (None, "UTC"):
         epoch = UTC_EPOCH.replace(tzinfo=zone)
         return [None if each is None else epoch + each for each in _since_epoch(column)]

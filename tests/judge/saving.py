@@ -11,6 +11,7 @@ from decimal import Decimal
 from pathlib import Path
 from random import Random
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import pandas as pd
 import polars as pl
@@ -56,7 +57,13 @@ def as_arrow_in_pandas(table: pa.Table, folder: Path) -> pd.DataFrame:
 
 
 def as_dicts(table: pa.Table, folder: Path) -> list[dict[str, Any]]:
-    return table.to_pylist()
+    """Its times have the zones of zoneinfo. An old pyarrow gives those of pytz, which shards refuse to send."""
+    rows = table.to_pylist()
+    for field in table.schema:
+        if zone := getattr(field.type, "tz", None):
+            for row in rows:
+                row[field.name] = row[field.name] and row[field.name].astimezone(ZoneInfo(zone))
+    return rows
 
 
 def as_sparse_dicts(table: pa.Table, folder: Path) -> list[dict[str, Any]]:
@@ -64,7 +71,7 @@ def as_sparse_dicts(table: pa.Table, folder: Path) -> list[dict[str, Any]]:
     optional = {name for name in table.column_names if table[name].null_count < len(table)}
     return [
         {name: value for name, value in row.items() if value is not None or name not in optional}
-        for row in table.to_pylist()
+        for row in as_dicts(table, folder)
     ]
 
 

@@ -237,17 +237,26 @@ class _PolarsTable(ReplayedTable):
         return (series.dt.cast_time_unit("us") if has_nanoseconds else series).to_arrow()
 
 
+def _arrow_cells(column: Any) -> list[Any]:
+    """Return the values of an Arrow column. Its times have the zones of zoneinfo, whichever pyarrow prefers."""
+    if not getattr(column.type, "tz", None) or column.type.unit == "ns":  # those become Timestamps of pandas
+        return list(column.to_pylist())
+    from streamweave_lab.columns.python_values import timestamps
+
+    return [time for chunk in getattr(column, "chunks", [column]) for time in timestamps(chunk)]
+
+
 class _ArrowTable(ReplayedTable):
     def _names(self, prepared: Any) -> list[Any]:
         return list(prepared.schema.names)
 
     def _values(self, prepared: Any, name: Any, rows: _Rows) -> list[Any]:
         if isinstance(rows, slice):
-            return list(prepared[name][rows].to_pylist())
+            return _arrow_cells(prepared[name][rows])
         part = prepared[name][rows[0] : rows[-1] + 1]  # `take` on the whole column would join all its chunks first
         indexes = [index - rows[0] for index in rows]
         try:
-            return list(part.take(indexes).to_pylist())
+            return _arrow_cells(part.take(indexes))
         except NotImplementedError:  # Arrow has no `take` for string views
             return [part[index].as_py() for index in indexes]
 

@@ -12,6 +12,7 @@ import streamweave_lab as sw
 from streamweave_lab.columns.arrays import array_of
 from streamweave_lab.columns.batch import Block, Columns
 from streamweave_lab.columns.evaluation import values_of
+from streamweave_lab.columns.python_values import python_values
 from streamweave_lab.graph.values.dates import PARTS
 
 CHANGES = {
@@ -120,7 +121,7 @@ def exactly(values: list[Any]) -> list[str]:
 def on_columns(expression: sw.Expression, table: pa.Table, rows: slice = slice(None)) -> list[Any]:
     """Raises: NeedsRows."""
     columns = Columns(Block(len(table), table.column))[rows]
-    return array_of("result", values_of(expression, columns)).to_pylist()
+    return python_values(array_of("result", values_of(expression, columns)))
 
 
 def run_of(source: Any, step: Any) -> Any:

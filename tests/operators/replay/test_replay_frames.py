@@ -1,6 +1,8 @@
 """A Replay of a table gives its rows, and resumes only in the same table."""
 
 import asyncio
+from datetime import datetime
+from zoneinfo import ZoneInfo
 
 import polars as pl
 import pyarrow as pa
@@ -20,6 +22,15 @@ def test_rows_are_dicts_with_the_named_index(index):
     assert sw.Graph("frame", source >> sw.Map("same", dict) >> sw.Collect("all")).run_to_end()["all"].items == rows
     source.seek(599)
     assert source.poll(5) == rows[599:]
+
+
+def test_times_of_an_arrow_table_have_summer_time_in_any_year():
+    noon = datetime(2040, 7, 1, 12, tzinfo=ZoneInfo("Europe/Berlin"))
+    times = pa.chunked_array([[noon], [None, noon]], pa.timestamp("us", "Europe/Berlin"))
+    run = sw.Graph(
+        "g", sw.Replay("rows", pa.table({"at": times})) >> sw.Map("text", repr) >> sw.Collect("all")
+    ).run_to_end()
+    assert run["all"].items == [repr({"at": each}) for each in (noon, None, noon)]
 
 
 def test_columns_of_one_name_are_refused():
