@@ -102,7 +102,7 @@ def _value_in_code(graph: Graph, model: type[Config], name: str) -> Any:
         if part in of_section:  # the default of a section comes before those of its class
             value = of_section[part]
         else:
-            is_plain = not info.is_required() and not getattr(info, "default_factory_takes_validated_data", False)
+            is_plain = not info.is_required() and not info.default_factory_takes_validated_data
             value = info.get_default(call_default_factory=True) if is_plain else None
         inner = section(info)
     return as_json(value)

@@ -63,12 +63,11 @@ class Files:
             case "others":
                 pq.write_table(events(self.length, 2), path)
             case "fees":
-                pq.write_table(
-                    events(self.length, 2).select(["at", "user", "qty"]).rename_columns({"qty": "fee"}), path
-                )
+                fees = events(self.length, 2).select(["at", "user", "qty"])
+                pq.write_table(fees.rename_columns(["at", "user", "fee"]), path)
             case "rates":
                 rates = events(self.length // 100, 2, step=1_000_000).select(["at", "sensor", "qty"])
-                pq.write_table(rates.rename_columns({"qty": "rate"}), path)
+                pq.write_table(rates.rename_columns(["at", "sensor", "rate"]), path)
             case form:
                 frame = (
                     self.scan().with_columns(pl.col("at").dt.strftime(ISO if form == "iso" else DAY_FIRST)).collect()

@@ -56,6 +56,7 @@ def by_pandas(group, names):
         "n": lambda: len(group),
         "tags": lambda: group["tag"].nunique(),
         "twice": lambda: (temp * 2).sum(),
+        "median": lambda: temp.dropna().median(),  # older pandas warns if all values are missing
         "first": lambda: temp.groupby(lambda _: 0).first().iloc[0],
         "last": lambda: temp.groupby(lambda _: 0).last().iloc[0],
         "idxmax": lambda: temp.dropna().idxmax() if temp.count() else nan,
