@@ -107,7 +107,7 @@ class SetTime(TimeOrigin, Step[T, T], TakesColumns):
         self.send("out", items, times)
 
     def _time_for_columns(self) -> NamedTime | None:
-        return named_time_of(self.time) or named_time_of(self.time, "formatted_time")
+        return named_time_of(self.time, or_formatted=True)
 
     def _fields_needed(self) -> frozenset[str] | str:
         named = self._time_for_columns()

@@ -54,7 +54,7 @@ def zone_given_to(node: Node) -> tzinfo | None:
 
 
 def _named_time(node: Node) -> NamedTime | None:
-    return named_time_of(time := _time_of(node)) or named_time_of(time, "formatted_time")
+    return named_time_of(_time_of(node), or_formatted=True)
 
 
 def _time_of(node: Node) -> object:

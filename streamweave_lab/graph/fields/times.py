@@ -117,9 +117,13 @@ def has_own_zone(f: object, item: Any) -> bool:
     return not isinstance(moment, datetime) or moment.tzinfo is not None
 
 
-def named_time_of(f: object, attribute: str = "named_time") -> NamedTime | None:
-    """Return the field and zone of a source's `time`; None if it is a function of the user's."""
-    found = getattr(f, "__dict__", {}).get(attribute)
+def named_time_of(f: object, *, or_formatted: bool = False) -> NamedTime | None:
+    """Return the field and zone of a `time`; None if it is a function of the user's, or has a `date_format=`.
+
+    With `or_formatted`, the latter is returned too.
+    """
+    attributes = getattr(f, "__dict__", {})
+    found = attributes.get("named_time") or (or_formatted and attributes.get("formatted_time"))
     # A decorator that uses functools.wraps copies the attribute to another function.
     return found if isinstance(found, NamedTime) and not hasattr(f, "__wrapped__") else None
 

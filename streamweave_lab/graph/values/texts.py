@@ -146,5 +146,5 @@ def _template(pattern: str, value: str) -> str:
     try:
         compiled.sub(template := _GROUP.sub(translated, escaped), "")
     except (re.error, IndexError) as error:
-        raise ValueError(f"the value is no replacement of Python ({error}); write \\\\ for a backslash") from None
+        raise ValueError(f"the replacement is not valid in Python's re ({error}); write \\\\ for a backslash") from None
     return template

@@ -31,7 +31,7 @@ def test_a_backslash_is_plain_text_unless_the_value_names_a_group_with_one(patte
 
 @pytest.mark.parametrize("value", [r"\2", r"\g<name>", r"\1\q"])
 def test_a_replacement_that_python_refuses_is_refused_at_once(value):
-    with pytest.raises(GraphError, match="no replacement of Python"):
+    with pytest.raises(GraphError, match="the replacement is not valid"):
         a.str.replace("(a)", value)
 
 
