@@ -109,7 +109,7 @@ def test_a_shard_that_gets_no_row_of_a_file_has_its_columns(name, side, tmp_path
     sides = [(file, LEFT), (replay("many", many), many)]
     (left, left_frame), (right, right_frame) = sides if side == "left" else sides[::-1]
     rows = outer(JOINS[0](), left, right, shards=7)
-    expected = records(left_frame.merge(right_frame, on="id", how="outer", suffixes=("", "_right")))
+    expected = records(left_frame.merge(right_frame, on="id", how="outer", sort=True, suffixes=("", "_right")))
     assert sorted(rows, key=lambda row: row["id"]) == expected
 
 
