@@ -78,6 +78,7 @@ class Refused(Exemption):
 
 
 _VALUE_OR_RESULTS = (Refused("node"), Refused("out"))
+_TYPES_APART = (Warned("rows", "data.types_mixed"),)
 
 EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
     "test_a_hold_is_shown_with_the_remedy_that_its_error_gives": (Refused("once"),),  # each shard has its own hold
@@ -115,6 +116,9 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
         Warned("stats", "data.arrival_order"),
     ),
     "test_the_results_of_count_windows_depend_only_on_the_items": (Warned("timed"), Warned("below")),
+    # Shards guess the types of their own files.
+    "test_files_beyond_the_sample_warn_if_they_differ_from_cells_that_were_guessed_alone": _TYPES_APART,
+    "test_logs_and_json_warn_if_an_ordered_field_gets_two_types": _TYPES_APART,
     # Shards keep the state of a node in their store, which refuses objects of ordinary and of local classes.
     "test_a_class_still_gets_the_text": (Refused("all"),),
     "test_a_port_may_carry_a_class_that_is_defined_later": (Refused("all"),),

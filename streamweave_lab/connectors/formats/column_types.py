@@ -265,6 +265,8 @@ class RowTypes:
         fixed |= {name: bare(annotation)[0].__name__ for name, annotation in self._given_types.items()}
         cells = dict(zip(self._names, columns, strict=True))
         guessed = self._kinds_under(self._uses, {name: cells[name] for name in cells if name not in fixed})
+        for name in (name for name, kind in guessed.items() if kind == "str"):
+            self._other_files.findings.note_texts(name, cells[name], self._spelling.absent)
         in_all_files = self._other_files.kinds(guessed) if guessed else {}
         kinds = in_all_files | fixed
         return [kinds[name] or BY_CELL for name in self._names]

@@ -7,7 +7,7 @@ One file may be ambiguous where another is clear, as about the decimal mark. So 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from streamweave_lab.showing import some_of
@@ -30,6 +30,8 @@ class Findings:
 
     is_from_earlier_release = False
     """Whether such a release began the run, whose state then has values for rules, and the texts of JSON."""
+    is_of_one_shard = False
+    """Whether other shards read other files of the source, and do not learn what is noted from now on."""
 
     def __init__(self, known: Mapping[str, Any] | None = None) -> None:
         self.known: dict[str, Any] = dict(known or {})
@@ -65,6 +67,15 @@ class Findings:
         if firsts[name] != word:
             text = f"the column {name!r} has both {firsts[name]} and {word}, which never equal each other; {remedy}"
             self.warn("data.types_mixed", text, about=name)
+
+    def note_texts(self, name: str, cells: Iterable[str], absent: Iterable[str]) -> None:
+        """Warn if a column is text only for the sake of codes such as 01067, and the other shards cannot know that."""
+        if not self.is_of_one_shard or name in self.known.get("kinds", ()):
+            return
+        codes = set(map(str.strip, cells)).difference(absent)
+        if all(map(str.isdigit, codes)) and any(code.startswith("0") and code != "0" for code in codes):
+            text = f"the column {name!r} stays text here to keep its leading zeros, but other shards may read numbers"
+            self.warn("data.types_mixed", f"{text}; {NAME_THE_TYPES.format(name=name)}", about=name)
 
     def follows_uses(self) -> bool:
         """Return whether a column's type may depend on how the graph uses it, as when it calculates with the column.

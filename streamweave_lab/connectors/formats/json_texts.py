@@ -102,6 +102,7 @@ class JSONTexts:
         for name in filter(texts.__getitem__, kinds):  # another file may have decided otherwise
             if Use.CALCULATED not in self._uses.of(name):
                 findings.note_cell(name, "int" if name in numeric else "str", NAME_THE_TYPES.format(name=name))
+                findings.note_texts(name, () if name in numeric else texts[name], self._spelling.absent)
         converted = [*self._declared, *sorted(numeric)]
         in_file = cell_values.decimal_marks(text for name in converted for text in texts[name]) - {""}
         self.restore(dict.fromkeys(converted, min(in_file) if len(in_file) == 1 else None), findings)

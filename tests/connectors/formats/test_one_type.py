@@ -125,6 +125,26 @@ def test_files_beyond_the_sample_warn_if_they_differ_from_cells_that_were_guesse
         assert zips(rows) == ["01067", "10115"]
 
 
+@pytest.mark.parametrize(
+    ("sampled", "shards", "cells", "warns"),
+    [
+        (0, 2, ["01067", "", "NA", "10115"], True),
+        (16, 2, ["01067"], False),
+        (0, 1, ["01067"], False),
+        (0, 2, ["01067", "W1A"], False),
+        (0, 2, ["0", "10115"], False),
+    ],
+)
+def test_a_shard_warns_of_leading_zeros_that_only_it_has_seen(
+    saved, monkeypatch, recwarn, sampled, shards, cells, warns
+):
+    monkeypatch.setattr(text_reader, "SAMPLED_FILES", sampled)
+    rows = CSV("rows", saved(table(cells, empty=0), "a.csv").parent, types={})
+    run = sw.Graph("g", rows >> sw.Collect("out")).run_to_end(shards=shards)
+    said = [each.message for each in run.status().events if each.event == "data.types_mixed"]
+    assert ["types={'zip': str}" in each for each in said] == [True] * warns
+
+
 def test_a_column_that_no_node_sees_causes_no_warning(saved, monkeypatch):
     monkeypatch.setattr(text_reader, "_BYTES_AHEAD", 0)
     assert len(through(CSV("rows", saved(table(CODES)), types={}), sw.Select("s", "at"))) == 1103

@@ -348,7 +348,8 @@ class FileSourceBase(InSplits[T], Divisible):
         preparing = reader.prepare()
 
         def steps() -> Steps[None]:
-            yield from preparing
+            yield from preparing  # all shards sample the same files in it
+            self._findings.is_of_one_shard = self._part is not None and self._part[1] > 1
             yield 0
             yield from reader.read()
 
