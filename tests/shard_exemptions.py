@@ -151,5 +151,7 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
 NOT_REPEATED = {
     "test_in_a_graph_the_event_time_is_the_time_of_the_reading": "no two runs read the same load of the machine",
     "test_the_example_of_a_sink_writes_lines": "its own sink appends to a file, of which the comparison cannot know",
+    "test_a_throttled_batch_waits_as_aws_asks_and_is_not_halved": "its mock server counts the calls of all runs",
+    "test_a_function_that_sorts_timed_rows_gets_a_warning": "a sort of Polars waits for threads, which a fork lacks",
 }
 """The tests whose runs cannot be repeated even on one loop, each with the reason."""
