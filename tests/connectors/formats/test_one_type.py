@@ -145,6 +145,14 @@ def test_a_shard_warns_of_leading_zeros_that_only_it_has_seen(
     assert ["types={'zip': str}" in each for each in said] == [True] * warns
 
 
+@pytest.mark.parametrize(("codes", "warns"), [(["01067", "10115"], True), (["9", "10115"], False)])
+def test_a_shard_warns_of_leading_zeros_in_an_ordered_field_of_json(saved, recwarn, codes, warns):
+    folder = saved("".join(f'{{"zip": "{code}"}}\n' for code in codes), "a.jsonl").parent
+    path = JSONLines("rows", folder) >> sw.Reduce("top", {"zip": sw.max("zip")}) >> sw.Count("out")
+    events = sw.Graph("g", path).run_to_end(shards=2).status().events
+    assert any(each.event == "data.types_mixed" for each in events) == warns
+
+
 def test_a_column_that_no_node_sees_causes_no_warning(saved, monkeypatch):
     monkeypatch.setattr(text_reader, "_BYTES_AHEAD", 0)
     assert len(through(CSV("rows", saved(table(CODES)), types={}), sw.Select("s", "at"))) == 1103

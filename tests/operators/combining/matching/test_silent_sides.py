@@ -1,10 +1,12 @@
 """A flat join has the columns of pandas also if one side sends nothing."""
 
+import os
 from dataclasses import make_dataclass
 
 import pandas as pd
 import polars as pl
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 
 import streamweave_lab as sw
@@ -101,12 +103,12 @@ def test_no_warning_comes_if_no_field_can_be_in_the_wrong_column(left, right, re
 @pytest.mark.parametrize("side", ["left", "right"])
 @pytest.mark.parametrize("name", ["one.csv", "*.csv", "one.parquet", "*.parquet"])
 @pytest.mark.filterwarnings("ignore:.*match")
-def test_a_shard_that_gets_no_row_of_a_file_has_its_columns(name, side, tmp_path):
+def test_each_shard_has_the_columns_of_a_file_without_rows(name, side, tmp_path):
     many = pd.DataFrame({"at": 1, "id": range(40), "amount": 7})
-    LEFT.to_csv(tmp_path / "one.csv", index=False)
-    LEFT.to_parquet(tmp_path / "one.parquet")
+    LEFT[:0].to_csv(tmp_path / "one.csv", index=False)
+    pq.write_table(pa.Table.from_pandas(LEFT).slice(0, 0), tmp_path / "one.parquet")
     file = (CSV if name.endswith("csv") else Parquet)("file", tmp_path / name, time="at")
-    sides = [(file, LEFT), (replay("many", many), many)]
+    sides = [(file, LEFT[:0]), (replay("many", many), many)]
     (left, left_frame), (right, right_frame) = sides if side == "left" else sides[::-1]
     rows = outer(JOINS[0](), left, right, shards=7)
     expected = records(left_frame.merge(right_frame, on="id", how="outer", sort=True, suffixes=("", "_right")))
@@ -125,3 +127,13 @@ def test_a_source_that_has_not_started_looks_for_its_header_and_stays_as_it_was(
     assert facts_of(Parquet("in", tmp_path / "broken.parquet")).field_names() == []
     assert facts_of(CSV("in", tmp_path / "empty", follow=True)).field_names() == []
     assert sw.Graph("job", parquet >> sw.Count("all")).run_to_end()["all"].count == len(rows)
+
+
+@pytest.mark.skipif(not hasattr(os, "mkfifo"), reason="needs named pipes")
+def test_a_source_does_not_look_into_a_pipe_whose_lines_would_be_lost(tmp_path):
+    os.mkfifo(tmp_path / "in.csv")
+    with (tmp_path / "in.csv").open("r+b", buffering=0) as pipe:
+        pipe.write(b"at,id\n1,2\n")
+        os.set_blocking(pipe.fileno(), False)
+        assert facts_of(CSV("in", tmp_path / "in.csv")).field_names() == []
+        assert pipe.read(100) == b"at,id\n1,2\n"
