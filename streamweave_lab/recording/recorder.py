@@ -30,7 +30,7 @@ from streamweave_lab.recording.points import PointMaker
 from streamweave_lab.recording.thinning import thin_by_half
 from streamweave_lab.recording.writer import Writer
 from streamweave_lab.status.document import ROUTINE_EVENTS, EventStatus, Status
-from streamweave_lab.status.ending import run_end_of
+from streamweave_lab.status.ending import ENDED, run_end_of
 from streamweave_lab.status.findings import is_by_hand
 from streamweave_lab.status.incidents.memory import Memory
 from streamweave_lab.status.run_end import RunEnd
@@ -183,9 +183,11 @@ class Recorder:
             if self.is_over or (status := self._get_status()) is None:
                 return False
             with self._lock:
-                # Another thread may have recorded the end meanwhile, and this older Status must not follow that.
-                if not self.is_over and self._heartbeat.how == "running":
-                    self._record_sample(status, is_urgent, pause)
+                # Another thread may have recorded the end meanwhile, and an older Status must not follow that.
+                is_running = self._heartbeat.how == "running"
+                has_last_events = bool(self._new_events) and status.state in ENDED  # they come after the final state
+                if not self.is_over and (is_running or has_last_events):
+                    self._record_sample(status, is_urgent or has_last_events, pause)
         return True
 
     def _sample_until_over(self) -> Pauses:

@@ -20,6 +20,7 @@ import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import segments
 from streamweave_lab.recording.entries import MOMENT, Entry, unpack_entries
+from streamweave_lab.recording.recorder import Recorder
 from streamweave_lab.status.run_end import RunEnd
 from tests.recording.shop import ended, endless, events, pages, price, shop
 from tests.waiting import until
@@ -45,6 +46,21 @@ def test_the_next_run_says_how_the_last_one_failed(any_store):
         (n.name, n.items_in, n.items_out) for n in had.nodes
     ]
     assert kept.events == had.events
+
+
+def test_a_sample_between_the_last_events_costs_none_of_them(store, monkeypatch):
+    add_event = Recorder.add_event
+
+    def add_and_sample(recorder, event):
+        add_event(recorder, event)
+        if event.event == "node.failed":  # its thread wakes at this, and may be quick
+            recorder.sample()
+
+    monkeypatch.setattr(Recorder, "add_event", add_and_sample)
+    run = ended(shop({"cost": 2}), store)
+    (recorded,) = sw.read_record(store).runs
+    assert (recorded.end.how, recorded.end.error) == ("failed", "KeyError('price')")
+    assert recorded.last_status().events == run.status().events
 
 
 @pytest.mark.parametrize(("verb", "how"), [("drain", "drained"), ("suspend", "suspended"), ("stop", "stopped")])
