@@ -323,9 +323,9 @@ def _members(value: Any) -> Iterator[tuple[str, Any]]:
 def _fields(value: Any) -> Iterator[tuple[str, Any]]:
     """Yield the attributes in the value's `__dict__` and in its slots, by name."""
     with suppress(AttributeError):  # classes with __slots__ have no __dict__
-        yield from tuple(object.__getattribute__(value, "__dict__").items())
+        yield from object.__getattribute__(value, "__dict__").copy().items()
     for base in type(value).__mro__:
-        for name, member in tuple(vars(base).items()):
+        for name, member in vars(base).copy().items():
             if type(member) is MemberDescriptorType:
                 try:
                     yield name, member.__get__(value)

@@ -224,7 +224,7 @@ class VirtualShards:
     def stop(self) -> None:
         """Stop all shards now, so that `run` returns."""
         self._is_stopped = True
-        for run in tuple(self._hosts):
+        for run in list(self._hosts):
             run.execution.stop()
         self._one_has_ended.set()
 

@@ -163,7 +163,7 @@ def _loop() -> asyncio.AbstractEventLoop:
 
 def _id_here(packed: PackedJob) -> str | None:
     """Return the id that the job of this run has in this worker now; None if it is not loaded."""
-    return next((name for name, job in tuple(_JOBS.items()) if job.packed.origin == packed.origin), None)
+    return next((name for name, job in _JOBS.copy().items() if job.packed.origin == packed.origin), None)
 
 
 def _admit(packed: PackedJob, *, has_store: bool = False) -> str | None:
@@ -183,7 +183,7 @@ def _admit(packed: PackedJob, *, has_store: bool = False) -> str | None:
         return "it is on another machine, where it cannot use a SQLite store; use sw.PostgresStore(url)"
     with _ADMIT_LOCK:
         _loop()  # start it under the lock, so that there is only one
-        for name, job in tuple(_JOBS.items()):
+        for name, job in _JOBS.copy().items():
             if not job.shards and SYSTEM_CLOCK.now() - job.heard_at > _FORGET_SECONDS:
                 forget(name)
         if (known_id := _id_here(packed)) is not None:
@@ -192,7 +192,7 @@ def _admit(packed: PackedJob, *, has_store: bool = False) -> str | None:
                 _loop().call_soon_threadsafe(job.forget_order_number)
             return None
         # One process can have only one version of a module. Rivals are the jobs that need another version.
-        rivals = [job for job in tuple(_JOBS.values()) if packed.code.differs_from(job.packed.code)]
+        rivals = [job for job in list(_JOBS.values()) if packed.code.differs_from(job.packed.code)]
         active_rivals = [job.packed for job in rivals if job.is_active]
         for other in active_rivals:
             is_unrelated_run = other.graph != packed.graph or (has_store and other.store != packed.store)
@@ -214,7 +214,7 @@ def _load(packed: PackedJob, rivals: list[HostedJob]) -> str | None:
         for rival in rivals:
             forget(_id_here(rival.packed) or "")
         if machine() != packed.coordinator:  # in the coordinator's process, the user's own modules must stay
-            others = [job.packed.code for job in tuple(_JOBS.values())]
+            others = [job.packed.code for job in list(_JOBS.values())]
             _MODULES.make_way(packed.code, others)  # unloads other versions of these modules
             _MODULES.serve(packed.id, packed.code)
             SENT.update(packed.code.sources)  # so that profiles can quote notebook cells
@@ -259,7 +259,7 @@ async def heartbeat(job_id: str, orders: Orders, event_count: int) -> WorkerAnsw
     if statuses := {number: answer.status for number, answer in shards.items() if answer.status}:
         shorter = to_send(statuses)
         shards = {number: replace(answer, status=shorter.get(number)) for number, answer in shards.items()}
-    events = {number: event for number, event in tuple(job.events) if number > event_count}
+    events = {number: event for number, event in list(job.events) if number > event_count}
     link = StoreLink() if job.packed.needs_same_host else job.proof.link()  # no link leads to a SQLite file
     process = replace(this_process(DASK_LIMIT.get()), is_worker=True, starved=monitor_of(_loop()).starved)
     return WorkerAnswer(

@@ -109,7 +109,7 @@ class Scheduler:
 
     def current(self) -> str | None:
         """Return the name of the node whose turn it is, to report what blocks the loop."""
-        for core in tuple(self.runs):
+        for core in list(self.runs):
             if (node := node_at_work(core)) is not None:
                 return node
         return None

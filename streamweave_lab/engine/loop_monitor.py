@@ -186,7 +186,7 @@ class LoopMonitor:
         try:
             yield
         finally:
-            for run in tuple(self._runs):
+            for run in list(self._runs):
                 run.abandon()
 
     # --- The heartbeat, on the loop ---
@@ -266,7 +266,7 @@ class LoopMonitor:
         """Count the line of the user's code at which the loop's thread is now."""
         # Read both first, because a heartbeat on the loop may replace them meanwhile.
         sightings, beat_at = self._sightings_by_line, self.beat_at
-        runners = [core.current for core in tuple(scheduler_of(self.loop).runs)]
+        runners = [core.current for core in list(scheduler_of(self.loop).runs)]
         node = next((runner.node for runner in runners if runner is not None), None)
         line = own_line_of(self._loop_thread_id, node)
         is_still_stalled = beat_at == self.beat_at

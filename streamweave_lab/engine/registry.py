@@ -75,7 +75,7 @@ def runs() -> dict[str, LocalRun]:
 
 def _entries(session: Session | None) -> list[_Entry]:
     tables = [_OF_SESSIONS.get(session, {})] if session is not None and session.is_app else _all_tables()
-    return [entry for table in tables for entry in tuple(table.values())]
+    return [entry for table in tables for entry in list(table.values())]
 
 
 def newest_runs(session: Session | None = None) -> list[BaseRun]:

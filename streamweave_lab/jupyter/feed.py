@@ -99,12 +99,12 @@ class Viewers:
 
     def chosen(self, now: float) -> frozenset[str]:
         """Return the nodes that are chosen on the pages that watch."""
-        selections = [nodes for until, nodes in tuple(self._visible.values()) if until > now]
+        selections = [nodes for until, nodes in list(self._visible.values()) if until > now]
         return frozenset().union(*selections)
 
     def watching(self, now: float) -> bool:
         """Return whether any page watches."""
-        return any(until > now for until, _nodes in tuple(self._visible.values()))
+        return any(until > now for until, _nodes in list(self._visible.values()))
 
 
 class _NewEvents:

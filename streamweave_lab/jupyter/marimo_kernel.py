@@ -55,7 +55,7 @@ def _end_runs_with_app() -> None:
     close_sessions = manager.shutdown
 
     async def shutdown(self: object) -> None:
-        threads = [session.thread for session in tuple(SESSIONS.values()) if session.thread is not None]
+        threads = [session.thread for session in list(SESSIONS.values()) if session.thread is not None]
         await end_runs()
         await close_sessions(self)
         await asyncio.gather(*(asyncio.to_thread(thread.join, _EXIT_SECONDS) for thread in threads))
@@ -124,7 +124,7 @@ def _deliver_messages(loop_variables: dict[str, Any], session: Session) -> None:
     private("_runtime.kernel_lifecycle").drain_pending(loop_variables["control_queue"], pending)
     # The server puts each message into two queues, and marimo drops the copy of one whose token is in this set.
     handled = loop_variables["ui_request_mgr"]._processed_tokens
-    for command in tuple(pending):
+    for command in list(pending):
         if isinstance(command, commands.StopKernelCommand):  # a cell that awaits a run would keep the session for ever
             for run in registry.active_runs(session):
                 ask_to_end(run, timeout=BUDGET)

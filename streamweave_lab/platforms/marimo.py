@@ -110,7 +110,7 @@ def marimo_session() -> Session | None:
         context = context.parent
     if context is not None and hasattr(context, "session_mode"):
         return SESSIONS.get(id(context.globals)) or SESSIONS.setdefault(id(context.globals), Session(context))
-    edited = (each for each in tuple(SESSIONS.values()) if not each.is_app)  # it has the whole process
+    edited = (each for each in list(SESSIONS.values()) if not each.is_app)  # it has the whole process
     return getattr(_THREAD, "session", None) or next(edited, None)
 
 

@@ -76,7 +76,7 @@ class LastResort:
     @property
     def _deadline(self) -> float:
         """The earliest deadline; inf if there is none yet."""
-        return min(tuple(self._deadlines))  # a copy, because another thread may add to the set
+        return min(list(self._deadlines))  # a copy, because another thread may add to the set
 
     def note_signal(self, number: int) -> None:
         """Set a deadline for a signal. Any thread may call this, and so may a signal handler."""
@@ -159,7 +159,7 @@ class LastResort:
     def _exit_if_stuck(self, now: float) -> None:
         """Exit the process if something keeps it from ending by itself. Call this only after the deadline."""
         third_signal_at = min(
-            (arrivals[2] for arrivals in tuple(self._signal_times.values()) if len(arrivals) >= 3), default=inf
+            (arrivals[2] for arrivals in list(self._signal_times.values()) if len(arrivals) >= 3), default=inf
         )
         if not self._run.settled:
             status = self._run.status()

@@ -295,7 +295,7 @@ class BlockReader:
 def _blocks_to_fetch(listing: Listing, shards: Mapping[int, ShardBlocks]) -> Iterator[_ListedBlock]:
     """Yield the blocks that these shards do not have yet and have room for, oldest first."""
     room = {
-        (shard, edge): _MAX_WAITING_ITEMS - sum(items for _, _, items in tuple(waiting))
+        (shard, edge): _MAX_WAITING_ITEMS - sum(items for _, _, items in list(waiting))
         for shard, blocks in shards.items()
         for edge, waiting in blocks.waiting.copy().items()
         if blocks.error is None

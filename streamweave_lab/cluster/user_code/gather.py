@@ -143,7 +143,7 @@ def read_user_modules(names: Iterable[str]) -> dict[str, SentModule]:
                 text = Path(file).read_bytes()
                 modules[name] = SentModule(text, file, folders)
                 waiting += imports_of_file(text, parent if folders is None else name)
-    for name in tuple(modules):  # add the parent packages that have no text to send
+    for name in list(modules):  # add the parent packages that have no text to send
         parent = name.rpartition(".")[0]
         while parent and parent not in modules:
             _, folders = _locate_module(parent)

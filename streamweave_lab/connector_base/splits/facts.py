@@ -69,7 +69,7 @@ def describe_splits(
     keys = _keys_of_slowest(splits, due, by_state, just_sent)
 
     # For a moment after a split has appeared, the source stays at an earlier time. Show that split as the reason.
-    grace_time = min((grace.event_time for grace in tuple(splits._graces)), default=inf)
+    grace_time = min((grace.event_time for grace in list(splits._graces)), default=inf)
     if all_splits and not is_over and grace_time < min(keys.values(), default=inf):
         newest_split = next(reversed(all_splits))
         by_state = {state: group - {newest_split} for state, group in by_state.items()}

@@ -126,7 +126,7 @@ class Split:
         The first `also_sent` items of the buffer count as sent.
         """
         index = self._sent_of_oldest_chunk + also_sent
-        for _, size, written_at in tuple(self._chunks):
+        for _, size, written_at in list(self._chunks):
             if index < size:
                 if written_at is None:
                     return None

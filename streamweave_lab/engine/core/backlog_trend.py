@@ -38,7 +38,7 @@ class BacklogTrend:
 
     def growth(self, backlog: int | None, now: float) -> float | None:
         """Return by how many items a second the backlog has lately grown to its present size. From any thread."""
-        samples = tuple(self._samples)
+        samples = list(self._samples)
         if backlog is None or not samples:
             return None
         old_enough = [(at, size) for at, size in samples if now - at >= _SECONDS]

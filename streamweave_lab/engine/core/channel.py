@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import reduce
-from itertools import islice
 from math import inf
 from operator import iadd
 
@@ -130,12 +129,11 @@ class Channel:
     @property
     def left(self) -> int:
         """Items that have not reached the receiver, queued or waiting for room. Any thread may read this."""
-        return self.queued + sum(len(entry) for entry in tuple(self.waiting) if isinstance(entry, Batch))
+        return self.queued + sum(len(entry) for entry in list(self.waiting) if isinstance(entry, Batch))
 
     def oldest(self) -> Moments:
         """Return when the items were read that have waited longest. From any thread."""
-        # A barrier and a few watermarks may come first.
-        return next((each.read_at for each in tuple(islice(self.queue, 6)) if type(each) is Batch), ())
+        return next((each.read_at for each in list(self.queue) if type(each) is Batch), ())
 
     def account_blocked(self, now: float, *, is_sender_blocked: bool) -> None:
         """Count the time in which the sender waits for room here, or a source waits for the receiver."""

@@ -319,7 +319,7 @@ class Events:
         )
 
     def _notify_observers(self, entry: EventStatus) -> None:
-        for observing in tuple(self._observers):
+        for observing in list(self._observers):
             observing.call(entry)
         real_time = SYSTEM_CLOCK.wall() if isinstance(self._clock, VirtualClock) else None
         announce(self._run_name, entry, real_time)

@@ -63,7 +63,7 @@ def _note_cell(*_: object) -> None:
 
 
 def _after_cell(*_: object) -> None:
-    for run in tuple(_Notebook.failed_runs):
+    for run in list(_Notebook.failed_runs):
         _print_if_unseen(run)
 
 

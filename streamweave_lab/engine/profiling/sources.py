@@ -108,7 +108,7 @@ def _modules_used_by(value: object, depth: int) -> Iterator[str]:
         yield value.__module__ or ""
     elif depth and (isinstance(value, Node) or _is_part_of_operator(value)):
         yield type(value).__module__
-        for attribute in tuple(getattr(value, "__dict__", {}).values()):
+        for attribute in list(getattr(value, "__dict__", {}).values()):
             yield from _modules_used_by(attribute, depth - 1)
 
 

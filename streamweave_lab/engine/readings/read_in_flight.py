@@ -45,7 +45,7 @@ def workloads(core: Core, recent: Reading, not_reached: Container[int] | None) -
         receivers = [
             (port, core.runners[channel.receiver].node.name, gain_of(port, runner.items_out[port], processed))
             for port, channels in runner.outs.items()
-            for channel in tuple(channels)
+            for channel in list(channels)
             if isinstance(channel, Channel)  # the others are listeners, as of a tap
         ]
         # A drain also waits until a Delay has released its last item.
@@ -103,7 +103,7 @@ def _items_before_barrier(channel: Channel, not_reached: Container[int] | None) 
     if not_reached is None or channel.sender in not_reached:  # the barrier is further upstream, so all are ahead of it
         return channel.left if channel.waiting else channel.queued  # `left` counts the queued and the waiting ones
     items = 0
-    for entry in (*tuple(channel.queue), *tuple(channel.waiting)):  # copied, because the run may change them
+    for entry in [*channel.queue, *channel.waiting]:  # copied, because the run may change them
         if isinstance(entry, Barrier):
             return items
         if isinstance(entry, Batch):

@@ -202,7 +202,7 @@ def _home_of(definition: Definition) -> _Home | None:
 def _name_of_lambda(function: FunctionType) -> str:
     """Return the first public global name that a lambda had when it was first seen; "" if it had none."""
     if function not in _NAMES_OF_LAMBDAS:
-        names = (name for name, value in list(function.__globals__.items()) if value is function)
+        names = (name for name, value in function.__globals__.copy().items() if value is function)
         _NAMES_OF_LAMBDAS[function] = next((name for name in names if not name.startswith("_")), "")
     return _NAMES_OF_LAMBDAS[function]
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
-from itertools import islice
 
 Moments = tuple[float, ...]
 """Times of the run's clock. Empty if they are not known, as for what a timer or a checkpoint has released."""
@@ -93,7 +92,11 @@ class Ledger:
 
     def oldest(self) -> Moments:
         """Return when the items were read that will leave next. From any thread."""
-        return next((moments for _, moments, _ in tuple(islice(self._stays, 1))), ())
+        try:
+            _, moments, _ = self._stays[0]
+        except IndexError:
+            return ()
+        return moments
 
     def take_all_but(self, left: int) -> list[Stay]:
         """Remove and return the oldest stays, until only so many items are left."""

@@ -217,7 +217,7 @@ class StatusPoller:
         known_ids = {id(event) for event in before.events}
         new_events = [event for event in status.events if id(event) not in known_ids]
         for event in reversed(new_events):
-            for observing in tuple(self._observers):
+            for observing in list(self._observers):
                 observing.call(event)
 
 

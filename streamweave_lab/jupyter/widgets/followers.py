@@ -112,7 +112,7 @@ class Followers:
             return
         self._told_state, self._told_at = state, now
         reading = self._read(status, numbers)
-        for widget in tuple(self.widgets):  # an observer may make or close a widget
+        for widget in list(self.widgets):  # an observer may make or close a widget
             widget._take(reading)
 
     def move_to(self, run: Run) -> None:

@@ -78,6 +78,6 @@ _REFERENCES_IF_UNUSED = _reference_count(Use(kept=iter([])))
 
 def _forget_unused() -> None:
     """Drop the kept iterators that nothing else refers to."""
-    for key, use in list(_USES.items()):
+    for key, use in _USES.copy().items():
         if use.kept is not None and _reference_count(use) <= _REFERENCES_IF_UNUSED:
             del _USES[key]

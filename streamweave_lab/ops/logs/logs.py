@@ -82,7 +82,7 @@ _OPEN_LOGS: list[Log] = []
 
 def flush_logs(seconds: float) -> None:
     """Wait at most `seconds` for each open log to write its queued lines. Call this before a forced exit."""
-    for log in tuple(_OPEN_LOGS):
+    for log in _OPEN_LOGS.copy():
         log.flush(seconds)
 
 

@@ -65,7 +65,7 @@ class Ledger:
     @property
     def incidents(self) -> tuple[IncidentStatus, ...]:
         """All that are kept, newest first."""
-        return newest_first(entry.incident for entry in tuple(self._entries.values()))
+        return newest_first(entry.incident for entry in list(self._entries.values()))
 
     def inherit(self, incidents: Iterable[IncidentStatus], last_at: float) -> None:
         """Add the ended incidents of earlier runs, the last of which went on until `last_at`."""
@@ -109,7 +109,7 @@ class Ledger:
 
     def adopted(self, new: IncidentStatus) -> IncidentStatus:
         """Return an incident that no look has seen yet, with the id and the mute that it will get. From any thread."""
-        for entry in tuple(self._entries.values()):
+        for entry in list(self._entries.values()):
             old = entry.incident
             is_recent = new.began - (old.ended or inf) <= _RETURN_SECONDS
             if (
@@ -171,7 +171,7 @@ class Ledger:
 
     def _mute_of(self, incident: IncidentStatus, now: float) -> Mute | None:
         """Return the mute that holds now for this cause and node. It may have been set on an earlier incident."""
-        alike = (each.incident for each in tuple(self._entries.values()) if _is_alike(each.incident, incident))
+        alike = (each.incident for each in list(self._entries.values()) if _is_alike(each.incident, incident))
         return next(filter(None, (_in_force(each, now) for each in alike)), None)
 
     def _forget_oldest(self, now: float) -> None:

@@ -46,7 +46,7 @@ class Past:
         """The nodes that get only refused and late items. It is good if these get none."""
         wanted = {node.name for node in self.graph if not node.inputs}
         edges = [edge for edge in self.graph.edges if edge.source.name not in ("error", "late")]
-        for source in tuple(wanted):
+        for source in list(wanted):
             wanted.update(edge.target.node.name for edge, _ in edges_after(edges, source, None, lambda *_: None))
         return frozenset(self.graph.nodes.keys() - wanted)
 

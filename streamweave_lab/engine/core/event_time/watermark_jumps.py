@@ -61,7 +61,7 @@ class Advances:
             return False
         limit = latest + self.lag
         ahead: list[float] = []  # the times that make the stream's items late
-        for before, times in reversed(tuple(self._batches)):
+        for before, times in reversed(list(self._batches)):
             ahead += islice((time for time in times if time > limit), _FEW)
             if len(ahead) >= _FEW:
                 return False

@@ -240,11 +240,11 @@ class AsyncRunner(NodeRunner):
 
     def in_slots(self) -> int:
         """Return how many items in `slots` are still to be handled or sent. Any thread may call this."""
-        return sum(slot.mark is None and self._is_owed(slot) for slot in tuple(self.slots))
+        return sum(slot.mark is None and self._is_owed(slot) for slot in list(self.slots))
 
     def oldest_in_work(self) -> Moments:
         """Return when the first item in `slots` was read that is still to be handled or sent."""
-        owed = (slot.read_at for slot in tuple(self.slots) if slot.mark is None and self._is_owed(slot))
+        owed = (slot.read_at for slot in list(self.slots) if slot.mark is None and self._is_owed(slot))
         first: float | Moments = next(owed, ())
         return first if isinstance(first, tuple) else (first,)  # the slots of a pool have whole batches
 
@@ -258,7 +258,7 @@ class AsyncRunner(NodeRunner):
 
     def in_progress(self) -> Iterator[tuple[Channel, Entry]]:
         """Yield the items whose results have not left, and the watermarks and barriers between them."""
-        for slot in tuple(self.slots):
+        for slot in list(self.slots):
             if slot.mark is not None:
                 yield slot.mark
             elif self._is_owed(slot):
@@ -509,7 +509,7 @@ class AsyncRunner(NodeRunner):
             self.calls.slow_call_ended(slot)
 
     def _calls_under_way(self) -> Iterable[Call]:
-        return (slot for slot in tuple(self.slots) if slot.worker is not None)
+        return (slot for slot in list(self.slots) if slot.worker is not None)
 
     def calls_in(self, call: Any) -> CallsIn:
         """Return where a call under way runs."""

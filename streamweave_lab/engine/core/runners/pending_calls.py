@@ -127,7 +127,7 @@ class CallWatch:
         calls = self._runner.done
         recent = sorted(
             period.seconds
-            for period in tuple(self._slow_periods)
+            for period in list(self._slow_periods)
             if calls - period.calls_before < _FORGET_CALLS or now - period.ended < _FORGET_SECONDS
         )
         # Among mostly quick calls, the longest period may itself have been a hang, and must not hide the next.

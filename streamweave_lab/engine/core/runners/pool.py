@@ -273,7 +273,7 @@ class ProcessQueue(WorkerQueue):
 
     def _process_whole(self, work: WorkBatch) -> None:
         """Send the pending batches ahead to the process, and wait for the results of `work`, the oldest."""
-        for each in islice(tuple(self._pending), self._sent_count, None):  # those that were not sent yet
+        for each in islice(list(self._pending), self._sent_count, None):  # those that were not sent yet
             if each.suspect or each.program is not work.program:
                 break
             if not self._dispatch(each):

@@ -220,7 +220,7 @@ class WorkersRunner(AsyncRunner):
             self.calls.slow_call_ended(work, len(work.items))
 
     def _calls_under_way(self) -> Iterable[Call]:
-        current = (queue.current for queue in tuple(self.queues))
+        current = (queue.current for queue in list(self.queues))
         return sorted((work for work in current if work is not None), key=lambda work: work.began)
 
     def calls_in(self, call: Any) -> CallsIn:

@@ -94,7 +94,7 @@ class SplitsRunner(SourceRunner):
         is_over = self.finished or self.core.halted
         if self._description is None or now >= self._description_expires or is_over:
             since = self.core.held_clock.now() - _QUIET_AFTER  # this clock stands still during a pause
-            recent_senders = chain.from_iterable(group for at, group in tuple(self._recent_sends) if at > since)
+            recent_senders = chain.from_iterable(group for at, group in list(self._recent_sends) if at > since)
             until = now + _SECONDS_FOR_EACH * max(0, len(splits.all) - _ALWAYS_FRESH)
             wall = self.core.clock.wall() if self.facts.is_live and not is_over else None
             stands_at = self.promised if self.stands_for else -inf

@@ -84,7 +84,7 @@ def refuse_uncalled(owner: object, how: object) -> None:
     if any(how is each for each in (sum, min, max)):
         name = getattr(how, "__name__", "")
         raise GraphError(f"{owner}: {name} is Python's own; write sw.{name}(…)")
-    for each in tuple(AGGREGATE_MAKERS):
+    for each in list(AGGREGATE_MAKERS):
         if how is each:
             name = each.__name__
             raise GraphError(f"{owner}: sw.{name} is a function that makes a fold; call it, as in sw.{name}(…)")

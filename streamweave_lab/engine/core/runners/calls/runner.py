@@ -338,7 +338,7 @@ class CallRunner(OvertakingRunner):
         return self.caller.attempt
 
     def _calls_under_way(self) -> Iterable[_Attempt]:
-        return (attempt for attempt in tuple(self._begun) if attempt.worker is not None)
+        return (attempt for attempt in list(self._begun) if attempt.worker is not None)
 
     def calls_in(self, call: Any) -> CallsIn:
         """Return where a call under way runs. A plain function may have returned a coroutine."""
