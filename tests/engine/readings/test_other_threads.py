@@ -73,7 +73,7 @@ def test_a_status_is_read_while_the_queues_of_the_run_change():
     assert changes.count("opcode") > 1000
     assert any(edge.queued for edge in status.edges)
     assert status.edges == expected.edges
-    assert status.node("a").held_seconds == expected.node("a").held_seconds
+    assert [status.node(name).held_seconds for name in ("map", "call", "a")] == [20.5, 20.5, None]
 
 
 def test_the_oldest_unwritten_items_are_found_while_their_ledger_changes():

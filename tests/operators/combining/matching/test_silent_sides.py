@@ -102,13 +102,14 @@ def test_no_warning_comes_if_no_field_can_be_in_the_wrong_column(left, right, re
 
 @pytest.mark.parametrize("side", ["left", "right"])
 @pytest.mark.parametrize("name", ["one.csv", "*.csv", "one.parquet", "*.parquet"])
+@pytest.mark.parametrize("length", [0, len(LEFT)])
 @pytest.mark.filterwarnings("ignore:.*match")
-def test_each_shard_has_the_columns_of_a_file_without_rows(name, side, tmp_path):
+def test_a_shard_that_gets_no_row_of_a_file_has_its_columns(length, name, side, tmp_path):
     many = pd.DataFrame({"at": 1, "id": range(40), "amount": 7})
-    LEFT[:0].to_csv(tmp_path / "one.csv", index=False)
-    pq.write_table(pa.Table.from_pandas(LEFT).slice(0, 0), tmp_path / "one.parquet")
+    LEFT[:length].to_csv(tmp_path / "one.csv", index=False)
+    pq.write_table(pa.Table.from_pandas(LEFT).slice(0, length), tmp_path / "one.parquet")
     file = (CSV if name.endswith("csv") else Parquet)("file", tmp_path / name, time="at")
-    sides = [(file, LEFT[:0]), (replay("many", many), many)]
+    sides = [(file, LEFT[:length]), (replay("many", many), many)]
     (left, left_frame), (right, right_frame) = sides if side == "left" else sides[::-1]
     rows = outer(JOINS[0](), left, right, shards=7)
     expected = records(left_frame.merge(right_frame, on="id", how="outer", sort=True, suffixes=("", "_right")))
