@@ -201,6 +201,8 @@ class Facts(NamedTuple):
     """Returns whether it reads standard input or another pipe, whose content only one reader gets."""
     file: Path | None = None
     """The file that it writes. Such a sink has the method `in_the_way`."""
+    variables: tuple[str, ...] = ()
+    """The names of the environment variables through which it can get its credentials."""
     replaces_by: tuple[str, ...] = ()
     """The key columns, if a row that it writes replaces an earlier one with the same key."""
     deletes: object = None
