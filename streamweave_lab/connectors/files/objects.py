@@ -1,0 +1,323 @@
+"""ObjectFolder: a folder in an object store such as S3, or on a local disk, in which whole files are put and deleted.
+
+All access goes through fsspec. A request that fails raises AwayError if trying again may help, and otherwise
+ServerError. Neither has a credential in it. The clients do not retry for long, because the run does, and shows why.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from datetime import datetime
+from math import inf
+from pathlib import Path
+from typing import Any, NamedTuple
+from uuid import uuid4
+
+from pydantic import SecretStr
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.config.secrets import SHORTEST, revealed, secrets_in, with_masks
+from streamweave_lab.connectors.files.urls import Url, is_url
+from streamweave_lab.errors import AwayError, GraphError, ServerError
+from streamweave_lab.extras import needing
+from streamweave_lab.masking.hiding import hide_undeclared
+from streamweave_lab.network_errors import http_status_of, is_connection_error, wrapped_errors
+from streamweave_lab.state.file_errors import explain_errors
+from streamweave_lab.state.outages import NeverAnsweredError
+from streamweave_lab.state.system_files import sync_file, sync_folder
+
+S3_VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_ENDPOINT_URL")
+_S3_NAMES = {
+    "access_key_id": "key",
+    "secret_access_key": "secret",
+    "session_token": "token",
+    "endpoint": "endpoint_url",
+    "endpoint_url": "endpoint_url",
+    "profile": "profile",
+    "skip_signature": "anon",
+}
+"""The options of s3fs, by the names that deltalake and Polars have for them, without "aws_"."""
+_OF_S3FS = re.compile(r"key|secret|token|anon|use_ssl|requester_pays|version_aware|session|\w+_kwargs")
+_SECRET_NAME = re.compile(r"(?i)key|secret|token|pass|credential|connection_string|authorization")
+_PART_BYTES = 8 * 2**20
+"""S3 wants at least 5 MiB for each part of an upload."""
+_MOST_PARTS = 10_000
+_PASSING_CODES = ("RequestTimeout", "ConditionalRequestConflict", "OperationAborted", "NoSuchUpload", "InternalError")
+"""S3 sends these with a status that would otherwise mean a lasting error."""
+
+
+class Upload(NamedTuple):
+    """An upload in parts that was begun and not completed. It is in no listing, but is paid for."""
+
+    name: str
+    id: str
+    began: datetime
+
+
+def with_secrets(options: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Return options with a SecretStr for each text that is a credential, so that nothing shows it."""
+
+    def kept(name: str, value: Any) -> Any:
+        if isinstance(value, Mapping):
+            return with_secrets(value)
+        is_secret = isinstance(value, str) and (_SECRET_NAME.search(name) or str(Url(value)) != value)
+        return SecretStr(value) if is_secret else value
+
+    return {name: kept(str(name), value) for name, value in (options or {}).items()}
+
+
+def plain_options(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the result of `with_secrets` as libraries need it."""
+    return {name: plain_options(each) if isinstance(each, dict) else revealed(each) for name, each in options.items()}
+
+
+class ObjectFolder:
+    """The files below a URL or a local path. A *name* is a path from there. Making one connects to nothing.
+
+    `connect` returns a file system of fsspec to use, in place of one that is made from the `options`.
+
+    Raises: GraphError for a place that cannot be written; MissingExtraError.
+    """
+
+    def __init__(
+        self,
+        place: str | os.PathLike[str],
+        options: Mapping[str, Any] | None = None,
+        connect: Callable[[], Any] | None = None,
+    ) -> None:
+        text = os.fspath(place).removeprefix("file://")
+        self.is_local = not is_url(text)
+        self.url = str(Path(text).expanduser().absolute()) if self.is_local else text.rstrip("/")
+        self.is_s3 = self.url.startswith(("s3://", "s3a://"))
+        self.variables = S3_VARIABLES if self.is_s3 else ()
+        """The environment variables from which it can get its credentials."""
+        self.options = with_secrets(options)
+        self.waiting_since = inf
+        """When the store was asked what it has not answered yet."""
+        self.has_answered = False
+        self._connect = connect
+        self._system: Any = None
+        self._root = self.url.rpartition("://")[2]
+        with needing(f"writing to {Url(text)}", "s3" if self.is_s3 else "folders"):
+            import fsspec  # noqa: F401
+
+            if self.is_s3:
+                import s3fs  # noqa: F401
+        if not self.is_local:
+            self._check_url()
+
+    def _check_url(self) -> None:
+        url = Url(self.url)
+        if url.is_web or "::" in self.url or not self._root:
+            raise GraphError(f"{url} cannot be written; give a local path, or an object store as in s3://bucket/sales")
+        if str(url) != self.url and self.is_s3:
+            raise GraphError(f"{url} has a login or a query; pass credentials in storage_options= instead")
+        if not self.is_s3:
+            url.check()
+
+    def __str__(self) -> str:
+        return str(Url(self.url))
+
+    def __getstate__(self) -> dict[str, Any]:
+        return vars(self) | {"_system": None}  # each copy, as for a run or a worker, connects by itself
+
+    @property
+    def system(self) -> Any:
+        """The file system of fsspec. Use it inside `asking`."""
+        if self._system is None:
+            import fsspec
+
+            if self._connect is not None:
+                self._system = self._connect()
+            else:
+                options = s3fs_options(plain_options(self.options)) if self.is_s3 else plain_options(self.options)
+                self._system, self._root = fsspec.core.url_to_fs(self.url, skip_instance_cache=True, **options)
+            if self.is_s3:
+                self._system.retries = 1
+        return self._system
+
+    def path_of(self, name: str) -> str:
+        """Return the path by which `system` knows a name."""
+        return f"{self._root}/{name}".removesuffix("/")
+
+    def masked(self, error: BaseException) -> str:
+        """Return the first line of a library's error, without credentials."""
+        secrets = map(str, secrets_in(self.options))
+        return hide_undeclared(with_masks(str(error), secrets, SHORTEST)).strip().partition("\n")[0] or repr(error)
+
+    @contextmanager
+    def asking(self) -> Iterator[Any]:
+        """Give the file system, and explain its errors. FileNotFoundError and FileExistsError are about one file."""
+        if self.is_local:
+            with explain_errors(self.url, "written"):
+                yield self.system
+            return
+        self.waiting_since = SYSTEM_CLOCK.now()
+        try:
+            yield self.system
+        except Exception as error:
+            explained = self._explained(error)
+        else:
+            self.has_answered = True
+            return
+        finally:
+            self.waiting_since = inf
+        raise explained  # out here, so that it does not refer to the library's error
+
+    def _explained(self, error: Exception) -> Exception:
+        causes = [*wrapped_errors(error)]
+        status = next(filter(None, map(http_status_of, causes)), None)
+        answers = (each.response for each in causes if isinstance(getattr(each, "response", None), dict))  # type: ignore[attr-defined]  # of botocore
+        code = next((answer.get("Error", {}).get("Code") for answer in answers), None)
+        if status == 412 or isinstance(error, FileExistsError):
+            return FileExistsError(f"{self} has this file already")
+        if isinstance(error, FileNotFoundError) and code not in ("NoSuchBucket", *_PASSING_CODES):
+            return FileNotFoundError(f"{self} lacks a file: {self.masked(error)}")
+        self._system = None  # the next one looks for credentials again
+        is_cut = any(type(each).__name__ in ("ClientPayloadError", "ResponseStreamingError") for each in causes)
+        if is_cut or is_connection_error(error) or code in _PASSING_CODES:
+            away = AwayError(f"{self} cannot be reached: {self.masked(error)}", backoff=status is not None)
+            away.__cause__ = None if self.has_answered or status else NeverAnsweredError(str(away))
+            return away
+        remedy = "check the address and storage_options="
+        if code == "NoSuchBucket":
+            remedy = "create the bucket, or check its name"
+        elif status in (401, 403) or isinstance(error, PermissionError) or "Credentials" in type(error).__name__:
+            variables = ", or in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY," if self.is_s3 else ""
+            remedy = f"check the credentials in storage_options={variables} and that they may list, read and write"
+        return ServerError(f"{self} cannot be used: {self.masked(error)}; {remedy}")
+
+    def versions(self, folder: str = "", beginning: str = "") -> dict[str, str]:
+        """Return the files in a folder and below it, each with a text that changes when the file does.
+
+        With `beginning`, it returns only those whose names in that folder begin so.
+        """
+        found: dict[str, Any] = {}
+        with self.asking() as system:
+            root = self.path_of("") + "/"
+            start = self.path_of(folder) + "/" + beginning
+            if self.is_s3:
+                pages = self._pages("list_objects_v2", start, NextContinuationToken="ContinuationToken")
+                bucket = root.partition("/")[0]
+                found = {f"{bucket}/{each['Key']}": each for page in pages for each in page.get("Contents", ())}
+            else:
+                system.invalidate_cache()
+                found = system.find(self.path_of(folder), detail=True)
+        return {
+            path.removeprefix(root): _version(details)
+            for path, details in found.items()
+            if path.startswith(start) and not path.endswith("/")
+        }
+
+    def version_of(self, name: str) -> str | None:
+        """Return what `versions` has for one file; None if it does not exist."""
+        folder, _, beginning = name.rpartition("/")
+        return self.versions(folder, beginning).get(name)  # a listing, because S3 answers 403 for a missing file
+
+    def _pages(self, request: str, start: str, **markers: str) -> Iterator[dict[str, Any]]:
+        """Yield S3's pages for a prefix. `markers` says which field of an answer goes into which of the next request."""
+        bucket, _, prefix = start.partition("/")
+        following: dict[str, str] = {}
+        while True:
+            page = self.system.call_s3(request, Bucket=bucket, Prefix=prefix, **following)
+            self.waiting_since = SYSTEM_CLOCK.now()
+            yield page
+            if not page.get("IsTruncated"):
+                return
+            following = {argument: page[field] for field, argument in markers.items() if page.get(field)}
+
+    def put(self, file: Path, name: str, *, overwrites: bool = False) -> None:
+        """Copy a local file to a name, whole or not at all. Raises: FileExistsError, unless it `overwrites`."""
+        with self.asking() as system:
+            path = self.path_of(name)
+            if self.is_local:
+                _put_on_disk(file, Path(path), overwrites=overwrites)
+            elif self.is_s3:
+                part = max(_PART_BYTES, file.stat().st_size // _MOST_PARTS + 1)
+                mode = "overwrite" if overwrites else "create"
+                system.put_file(str(file), path, self._progress(), chunksize=part, max_concurrency=2, mode=mode)
+            elif system.exists(path) and not overwrites:
+                raise FileExistsError(name)
+            else:
+                system.put_file(str(file), path, self._progress())
+
+    def touch(self, name: str) -> None:
+        """Make an empty file."""
+        with self.asking() as system:
+            if self.is_local:
+                _put_on_disk(None, Path(self.path_of(name)), overwrites=True)
+            else:
+                system.pipe_file(self.path_of(name), b"")
+
+    def get(self, name: str, file: Path) -> None:
+        """Copy a name to a local file. Raises: FileNotFoundError."""
+        with self.asking() as system:
+            system.get_file(self.path_of(name), str(file), callback=self._progress())
+
+    def delete(self, names: Iterable[str]) -> None:
+        """Delete these files if they exist."""
+        for name in names:
+            with suppress(FileNotFoundError), self.asking() as system:
+                system.rm_file(self.path_of(name))
+
+    def uploads(self, folder: str = "") -> list[Upload]:
+        """Return the unfinished uploads below a folder; none if the store has no such thing, or does not tell."""
+        if not self.is_s3:
+            return []
+        markers = {"NextKeyMarker": "KeyMarker", "NextUploadIdMarker": "UploadIdMarker"}
+        with self.asking():
+            pages = [*self._pages("list_multipart_uploads", self.path_of(folder) + "/", **markers)]
+        root = (self.path_of("") + "/").partition("/")[2]
+        found = (each for page in pages for each in page.get("Uploads", ()))
+        return [Upload(each["Key"].removeprefix(root), each["UploadId"], each.get("Initiated")) for each in found]
+
+    def abort(self, upload: Upload) -> None:
+        """Remove the parts of an unfinished upload."""
+        bucket, _, key = self.path_of(upload.name).partition("/")
+        with self.asking() as system, suppress(FileNotFoundError):
+            system.abort_mpu(bucket, key, upload.id)
+
+    def _progress(self) -> Any:
+        """Return a callback of fsspec that counts each block as an answer."""
+        from fsspec.callbacks import Callback
+
+        return Callback(hooks={"answer": lambda *_, **__: setattr(self, "waiting_since", SYSTEM_CLOCK.now())})
+
+
+def s3fs_options(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options for s3fs. `given` may also have the names of deltalake and Polars; others of those are left out."""
+    options = {name: value for name, value in given.items() if _OF_S3FS.fullmatch(name)}
+    others = {name.lower().removeprefix("aws_"): value for name, value in given.items() if name not in options}
+    options |= {_S3_NAMES[name]: value for name, value in others.items() if name in _S3_NAMES}
+    options["anon"] = str(options.get("anon")).lower() == "true"
+    if region := others.get("region") or others.get("default_region") or os.environ.get("AWS_REGION"):
+        options["client_kwargs"] = {"region_name": region, **options.get("client_kwargs", {})}
+    options["config_kwargs"] = {"retries": {"total_max_attempts": 1}, **options.get("config_kwargs", {})}
+    return options | {"use_listings_cache": False}
+
+
+def _version(details: Mapping[str, Any]) -> str:
+    return ":".join(str(details[key]) for key in ("size", "Size", "ETag", "etag", "mtime", "created") if key in details)
+
+
+def _put_on_disk(file: Path | None, target: Path, *, overwrites: bool) -> None:
+    """Copy a file durably, or make an empty one. A reader never sees half of it."""
+    if target.exists() and not overwrites:
+        raise FileExistsError(target.name)
+    for folder in reversed([each for each in target.parents if not each.exists()]):
+        folder.mkdir(exist_ok=True)
+        sync_folder(folder.parent)
+    draft = target.with_name(f".{target.name}.{uuid4().hex[:8]}.draft") if file else target
+    try:
+        with draft.open("wb") as written, open(file or os.devnull, "rb") as content:  # noqa: PTH123 - or a text
+            shutil.copyfileobj(content, written)
+            sync_file(written)
+        draft.replace(target)
+    finally:
+        if draft != target:
+            draft.unlink(missing_ok=True)
+    sync_folder(target.parent)

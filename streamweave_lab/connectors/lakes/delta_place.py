@@ -1,0 +1,110 @@
+"""DeltaPlace: open a Delta table with the credentials of its `ObjectFolder`, and explain the library's errors."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.connectors.files.objects import ObjectFolder, plain_options, s3fs_options
+from streamweave_lab.errors import AwayError, ServerError, StreamweaveError
+from streamweave_lab.extras import needing
+from streamweave_lab.network_errors import is_connection_error
+
+if TYPE_CHECKING:
+    from deltalake import DeltaTable
+
+T = TypeVar("T")
+
+_ATTEMPTS = 5
+_RECENT_SECONDS = 300.0
+"""After so many failures in this time while the store answers, an error of the library counts as lasting."""
+_RESOLVED = re.compile(
+    r"(?i)(aws_)?(key|secret|token|access_key_id|secret_access_key|session_token|endpoint.*|profile)"
+)
+"""The options from which botocore has found the credentials and the address."""
+
+
+class DeltaPlace:
+    """Where a Delta table is, or will be. Making one connects to nothing. Raises: MissingExtraError; GraphError."""
+
+    def __init__(self, path: str | os.PathLike[str], storage_options: Mapping[str, Any] | None = None) -> None:
+        with needing("a Delta table", "delta"):
+            import deltalake  # noqa: F401
+            import pyarrow  # noqa: F401
+        self.folder = ObjectFolder(path, storage_options)
+        self._failures: list[float] = []
+
+    def __str__(self) -> str:
+        return str(self.folder)
+
+    def open(self, version: int | None = None) -> DeltaTable | None:
+        """Return a version of the table, by default the newest; None if there is no table. Raises: as `call`."""
+        from deltalake import DeltaTable
+        from deltalake.exceptions import TableNotFoundError
+
+        def load() -> DeltaTable | None:
+            if self.folder.is_local and not os.path.isdir(self.folder.url):  # noqa: PTH112 - the library would make it
+                return None
+            try:
+                return DeltaTable(self.folder.url, version, self.options())
+            except TableNotFoundError:
+                return None
+
+        return self.call(load)
+
+    def call(self, call: Callable[[], T]) -> T:
+        """Make a call of the library. Raises: AwayError if it should be repeated; otherwise ServerError.
+
+        The library's errors have no codes. So this asks the store itself what is wrong.
+        """
+        try:
+            return call()
+        except StreamweaveError:
+            raise
+        except Exception as error:
+            problem, is_away = self.folder.masked(error), is_connection_error(error)
+        self.folder.version_of("_delta_log/_last_checkpoint")
+        now = SYSTEM_CLOCK.now()
+        self._failures = [*(each for each in self._failures if each > now - _RECENT_SECONDS), now]
+        if is_away or (len(self._failures) < _ATTEMPTS and not self.folder.is_local):
+            raise AwayError(f"the Delta table {self} cannot be used now: {problem}", backoff=True)
+        raise ServerError(f"the Delta table {self} cannot be used: {problem}")
+
+    def options(self) -> dict[str, str]:
+        """Return the library's `storage_options`. On S3 they have the credentials that botocore finds now."""
+        given = plain_options(self.folder.options)
+        options = {name.lower(): value for name, value in given.items() if not isinstance(value, dict)}
+        if self.folder.is_s3:
+            options = self._found_by_botocore(given) | {
+                name: value for name, value in options.items() if not _RESOLVED.fullmatch(name)
+            }
+        return {name: str(value).lower() if isinstance(value, bool) else str(value) for name, value in options.items()}
+
+    def _found_by_botocore(self, given: Mapping[str, Any]) -> dict[str, Any]:
+        from fsspec.asyn import sync
+
+        with self.folder.asking() as system:
+            client = system.s3
+            found: dict[str, Any] = {"max_retries": 1, "connect_timeout": "5s"}
+            if s3fs_options(given)["anon"]:
+                found["aws_skip_signature"] = True
+            else:
+                login = sync(system.loop, _credentials_of, client)
+                found |= {"aws_access_key_id": login.access_key, "aws_secret_access_key": login.secret_key}
+                found |= {"aws_session_token": login.token} if login.token else {}
+        if client.meta.region_name != "aws-global":
+            found["aws_region"] = client.meta.region_name
+        if not client.meta.endpoint_url.endswith(".amazonaws.com"):
+            found |= {"aws_endpoint_url": client.meta.endpoint_url, "allow_http": True}
+        return found
+
+
+async def _credentials_of(client: Any) -> Any:
+    from botocore.exceptions import NoCredentialsError
+
+    if (credentials := client._get_credentials()) is None:
+        raise NoCredentialsError
+    return await credentials.get_frozen_credentials()
