@@ -24,6 +24,9 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.reading.source import Kafka
     from streamweave_lab.connectors.kafka.server import KafkaServer
     from streamweave_lab.connectors.kafka.writing.sink import KafkaTopic
+    from streamweave_lab.connectors.lakes.delta_source import Delta
+    from streamweave_lab.connectors.lakes.delta_table import DeltaTable
+    from streamweave_lab.connectors.lakes.iceberg_table import IcebergTable
     from streamweave_lab.connectors.messages.message import Message
     from streamweave_lab.connectors.mqtt.server import MQTTServer
     from streamweave_lab.connectors.mqtt.sink import MQTTTopic
@@ -54,11 +57,14 @@ __all__ = [
     "Arrow",
     "ArrowFile",
     "CSVFile",
+    "Delta",
+    "DeltaTable",
     "Flight",
     "FlightRow",
     "HTTPEndpoint",
     "HostMetrics",
     "HostReading",
+    "IcebergTable",
     "JSONArray",
     "JSONLines",
     "JSONLinesFile",
@@ -102,6 +108,9 @@ _NAMES_BY_MODULE = {
     "kafka.reading.source": ("Kafka",),
     "kafka.server": ("KafkaServer",),
     "kafka.writing.sink": ("KafkaTopic",),
+    "lakes.delta_source": ("Delta",),
+    "lakes.delta_table": ("DeltaTable",),
+    "lakes.iceberg_table": ("IcebergTable",),
     "messages.message": ("Message",),
     "samples.nycflights": ("Flight", "FlightRow", "NYCFlights", "parse_flight"),
     "samples.nycweather": ("NYCWeather", "Weather"),

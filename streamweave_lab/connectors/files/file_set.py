@@ -25,6 +25,7 @@ from typing import Any, NamedTuple
 from streamweave_lab.connector_base.checks import check_file, check_folder
 from streamweave_lab.connector_base.splits.in_splits import InSplits, part_of
 from streamweave_lab.connectors.files.follow.rotated_names import log_of, name_before_rotation, uncompressed_name
+from streamweave_lab.connectors.files.lake_folders import local_table_around
 from streamweave_lab.connectors.files.left_out import TRANSIENT, Notices, describe_left_out
 from streamweave_lab.connectors.files.not_data import FolderRule, LeftOut, reason_by_name
 from streamweave_lab.connectors.files.partitions import PartitionTypes, as_text, texts_of_folders
@@ -96,6 +97,8 @@ class FileSet:
     """Reports the files that are left out; None outside a run."""
     types: PartitionTypes | None = None
     """Converts the values of folder columns; None if they stay text."""
+    _outside_tables: dict[Path | Url, set[str]] = field(default_factory=dict, init=False, compare=False)
+    """For each place, the files that were found to lie in no lake table. A followed folder is listed every second."""
 
     def __str__(self) -> str:
         first = self.places[0]
@@ -145,7 +148,7 @@ class FileSet:
     def find(self, stop: Event | None = None, warn: Warn = warn_nobody) -> Listing:
         """List the files of all parts. For a URL, `stop` ends a wait for the network, and `warn` reports retries.
 
-        Raises: OSError; ValueError for a Delta table; GraphError for too many files.
+        Raises: OSError; ValueError for files of a Delta or Iceberg table; GraphError for too many files.
         """
         listing = Listing({}, {}, [])
         for place in self.places:
@@ -314,9 +317,8 @@ class FileSet:
                 prefix = f"{folder.as_posix()}/".removeprefix("./")
             names = sorted(set(self._matching_names(root, pattern)), key=lambda each: each[0].split("/"))
             candidates = [(name, why, root / name) for name, why in names if why or (root / name).is_file()]
+        self._refuse_tables(place, {name: file for name, why, file in candidates if why is None}, stop, warn)
         for inner_path, why, file in candidates:
-            if inner_path.startswith("_delta_log/") and not pattern and self.rule.is_columnar:
-                raise ValueError(f"{place} is a Delta table, whose files also hold deleted rows; export it to Parquet")
             name = str(file) if self.is_list and isinstance(file, Url) else prefix + inner_path
             if why is None:
                 # Files in a whole folder get folder columns. Parquet and Arrow files get them under a pattern too.
@@ -324,6 +326,20 @@ class FileSet:
                 yield File(name, file, inner_path if adds_columns else "")
             else:
                 listing.leave_out(name, why)
+
+    def _refuse_tables(self, place: Path | Url, files: dict[str, Path | Url], stop: Event | None, warn: Warn) -> None:
+        """Raise ValueError if a folder or pattern has found data files of a Delta or Iceberg table."""
+        reads_parquet = "Parquet" in self.rule.class_names  # some engines give their files no suffix
+        names = {name for name in files if reads_parquet or name.endswith(".parquet")}
+        new_files = (files[name] for name in sorted(names.difference(self._outside_tables.get(place, ()))))
+        data_files = [file for file in new_files if "_delta_log" not in str(file)]  # the log itself may be read
+        if isinstance(place, Url):
+            table = place.table_around([file for file in data_files if isinstance(file, Url)], stop, warn)
+        else:
+            table = local_table_around(*dict.fromkeys(file.parent for file in data_files if isinstance(file, Path)))
+        if table is not None:
+            raise ValueError(table.refusal_to_read(place, self.node.name))
+        self._outside_tables[place] = names
 
     def _single_file(self, place: Path | Url) -> File:
         if isinstance(place, Url):

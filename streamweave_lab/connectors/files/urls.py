@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import glob
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from copy import copy
 from pathlib import Path
@@ -25,6 +25,7 @@ from pydantic import SecretStr
 
 from streamweave_lab.config.secrets import with_masks
 from streamweave_lab.connectors.files.compression import SIGNATURE_BYTES, compression_of, is_hidden
+from streamweave_lab.connectors.files.lake_folders import LakeFolder, remote_table_around
 from streamweave_lab.connectors.files.web.errors import DownloadError
 from streamweave_lab.connectors.files.web.pages import linked_files, refuse_web_page
 from streamweave_lab.connectors.files.web.retries import RETRY_SECONDS, Retries
@@ -136,6 +137,25 @@ class Url:
         found = sorted((path, details) for path, details in listed.items() if details["type"] == "file")
         files = [self._listed_file(path, root, pattern, details) for path, details in found]
         return [file for file in files if not is_hidden(file.name)]
+
+    def table_around(
+        self, files: Sequence[Url], stop: Event | None, warn: Callable[[str, str], None]
+    ) -> LakeFolder | None:
+        """Return a Delta or Iceberg table in which one of these results of `find` lies. The web is not searched."""
+        if not files or self.is_web or _WEB_ARCHIVE.match(self._text):
+            return None
+        paths = [file._listed_path or "" for file in files]
+        top = paths[0].removesuffix(files[0].name)
+        with self.explain_errors(), ExitStack() as stack:
+            system, _ = self._connect(stack, _Hooks(stop or Event(), warn))
+            folders = dict.fromkeys(path.rpartition("/")[0] for path in paths)
+            table = remote_table_around(system, top.rstrip("/"), folders)
+        if table is None:
+            return None
+        # Spell its folder as a URL: take that of a file in it, without the path from the table to the file.
+        file, path = next(each for each in zip(files, paths, strict=True) if each[1].startswith(f"{table.root}/"))
+        before, _, after = str(file).rpartition(path.removeprefix(table.root))
+        return table._replace(root=before + after)
 
     def _list_links(self, hooks: _Hooks) -> tuple[str, str, dict[str, Any]]:
         """List the files of a web pattern by following the links of index pages. The result is as for `_list_path`."""

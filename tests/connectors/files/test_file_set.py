@@ -82,6 +82,7 @@ def test_a_folder_of_unfinished_copies_says_why_it_has_no_file(tmp_path):
 def test_the_log_of_a_delta_table_is_never_read_as_rows(tmp_path, form):
     form.put(tmp_path, "part", row(1))
     form.put(tmp_path, "_delta_log/0", row(2))
+    (tmp_path / "_delta_log" / f"{0:020}.json").write_text("{}\n")
     if form.source is sw.connectors.Parquet:
         with pytest.raises(RunFailedError, match="Delta table"):
             read(form.source("in", tmp_path))

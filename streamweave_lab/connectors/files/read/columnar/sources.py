@@ -179,7 +179,7 @@ class Parquet(_ColumnarSource):
     """Reads the rows of Parquet files as dicts. Needs the extra "tables".
 
     - `path` is a file, folder, pattern or URL. A folder includes its subfolders, and one named `year=2024` adds that
-      column, here as a number. A Delta table is refused.
+      column, here as a number. A folder or pattern with files of a Delta or Iceberg table is refused; see `Delta`.
     - `columns` chooses the columns to read; one that only other files have is None. Without it, each row has the
       columns of its own file, and the event `source.columns_changed` warns if files differ.
     - `types` is a dataclass, TypedDict, Struct or pydantic model for the rows; a row that does not fit leaves by
