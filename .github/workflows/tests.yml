@@ -1,4 +1,5 @@
 # CONTRIBUTING.md describes the commands. They install what they need, with sudo for Ubuntu's packages.
+# SeaweedFS comes from conda-forge, with the conda that the runner has.
 # The runner is not root, so the tests that mount a disk, make a namespace, boot a guest or act as another user are skipped.
 name: tests
 

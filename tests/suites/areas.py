@@ -24,9 +24,11 @@ _PACKAGE = {
     "columns": "connectors/files/write/test_columns_to_files.py judge",
     "connector_base": "connectors/base connectors/files/write connectors/sql systems/shared",
     "connector_base/splits": "systems/kafka systems/mqtt systems/redis",
+    "connectors/files/objects.py": "connectors/files connectors/lakes systems/lakes",
     "connectors/files/write": (
         "connectors/base connectors/files/write connectors/test_written_values.py promises/test_folders.py"
     ),
+    "connectors/files/write/staged connectors/lakes": "connectors/lakes systems/lakes",
     "connectors/formats": "connectors/files/read judge",
     "connectors/kafka": "systems/kafka systems/shared",
     "connectors/messages": "systems/kafka systems/mqtt systems/redis systems/shared systems/web",

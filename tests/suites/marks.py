@@ -12,6 +12,7 @@ _FOLDERS_WITH_SERVERS = (
     "notebooks/runbooks/",
     "tests/connectors/sql/following/",
     "tests/systems/kafka/",
+    "tests/systems/lakes/",
     "tests/systems/mqtt/",
     "tests/systems/redis/",
 )
@@ -20,6 +21,7 @@ _SLOWEST_GROUPS = (
     "browser",
     "kafka",
     "notebooks/",
+    "s3",
     "tests/test_reference.py",
     "tests/cluster/hosts/",
     "tests/random_graphs/",
@@ -62,7 +64,7 @@ def _keep_representatives(cases: list[pytest.Item]) -> None:
 
 
 def _needs_more_than_python(item: pytest.Item) -> bool:
-    if item.get_closest_marker("browser"):
+    if item.get_closest_marker("browser") or "s3" in getattr(item, "fixturenames", ()):
         return True
     if item.nodeid.startswith(_FOLDERS_WITH_SERVERS):
         return not item.nodeid.startswith(_RUNBOOK_WITHOUT_SERVER)
@@ -74,9 +76,11 @@ def _needs_more_than_python(item: pytest.Item) -> bool:
 
 
 def _group(item: pytest.Item) -> str:
-    """Return a name that is the same for tests which share a browser, a broker or the fixtures of their file."""
+    """Return a name that is the same for tests which share a browser, a server or the fixtures of their file."""
     if item.nodeid.startswith("tests/browser/"):
         return "browser"
     if "kafka" in getattr(item, "fixturenames", ()):
         return "kafka"
+    if "s3" in getattr(item, "fixturenames", ()):
+        return "s3"
     return item.nodeid.partition("::")[0]

@@ -10,7 +10,10 @@ import os
 import shutil
 import signal
 import subprocess
+from contextlib import closing
 from functools import cached_property
+from http import HTTPStatus
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -95,11 +98,27 @@ class Access:
         variables = {name.upper(): value for name, value in self.delta_options.items()}
         return {**variables, "AWS_DEFAULT_REGION": self.region, "AWS_EC2_METADATA_DISABLED": "true"}
 
+    @cached_property
+    def client(self):
+        """A client of botocore that never retries."""
+        from botocore.config import Config
+        from botocore.session import Session
+
+        return Session().create_client(
+            "s3",
+            region_name=self.region,
+            endpoint_url=self.endpoint,
+            aws_access_key_id=self.key,
+            aws_secret_access_key=self.secret,
+            config=Config(retries={"total_max_attempts": 1}, proxies={}),
+        )
+
 
 class SeaweedProcess(ServerProcess, Access):
     """A server with one bucket, which keeps its ports and its confirmed data over a restart or a kill.
 
     Each bucket takes a volume of its own, so tests share the bucket and take a `new_url()`.
+    A start takes 17 seconds, mostly idle: its master refuses writes for the first 15, and has no option for that.
     """
 
     bucket = "bucket"
@@ -145,7 +164,7 @@ class SeaweedProcess(ServerProcess, Access):
         """Return whether an object can be written and read. The port is open before the volumes are known."""
         from botocore.exceptions import BotoCoreError, ClientError
 
-        if not super().answers():
+        if not super().answers() or not self._has_volume():
             return False
         try:
             if not self.client.list_buckets()["Buckets"]:
@@ -155,27 +174,21 @@ class SeaweedProcess(ServerProcess, Access):
         except (BotoCoreError, ClientError):
             return False
 
+    def _has_volume(self) -> bool:
+        """Return whether the master has room for an object. Only the second request tells: the first makes a volume."""
+        for _ in range(2):
+            with closing(HTTPConnection("127.0.0.1", self._ports["master.port"], self.patience)) as master:
+                master.request("GET", f"/dir/assign?collection={self.bucket}")
+                if master.getresponse().status != HTTPStatus.OK:
+                    return False
+        return True
+
     def stop(self, how: signal.Signals = signal.SIGKILL) -> None:
         """End the server. It takes many seconds to obey SIGTERM, and keeps its data without."""
         super().stop(how)
 
     def restart(self, how: signal.Signals = signal.SIGKILL) -> None:
         super().restart(how)
-
-    @cached_property
-    def client(self):
-        """A client of botocore that never retries."""
-        from botocore.config import Config
-        from botocore.session import Session
-
-        return Session().create_client(
-            "s3",
-            region_name=self.region,
-            endpoint_url=self.endpoint,
-            aws_access_key_id=self.key,
-            aws_secret_access_key=self.secret,
-            config=Config(retries={"total_max_attempts": 1}, proxies={}),
-        )
 
     def new_url(self) -> str:
         """Return a folder that no test has used. No such URL begins with another."""
