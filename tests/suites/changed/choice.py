@@ -33,7 +33,7 @@ TURNS = {
         "tests/runbooks/diagnosis",
         "tests/state/stores/test_postgres_faults.py",
     ],
-    "the brokers": ["tests/systems/kafka", "tests/systems/lakes", "tests/systems/mqtt", "tests/systems/redis"],
+    "the brokers": ["tests/systems/kafka", "tests/systems/mqtt", "tests/systems/redis"],
     "the course's site and Colab": ["tests/browser/lite", "tests/cli/course", "tests/colab"],
     "the manual's site and the tools": [
         "tests/cli/bundle",
