@@ -174,6 +174,7 @@ NEEDING = [
     ("sw.connectors.KafkaTopic('out', 'localhost:9092', 'totals')", "kafka"),
     ("sw.connectors.Redis('in', 'localhost', 'clicks')", "redis"),
     ("sw.connectors.RedisStream('out', 'localhost', 'clicks')", "redis"),
+    ("sw.connectors.Delta('in', '.')", "delta"),
     ("sw.PostgresStore('postgresql://')", "postgres"),
     ("sw.connectors.PostgresTable('table', 'postgresql://', 'rows')", "postgres"),
 ]
