@@ -68,6 +68,7 @@ def bundle_of(
     uses.folders -= {Path(name) for name in (graph.name, *graph.nodes)}  # the bundle often has the graph's name
     texts = [(name, value) for name, value in vars(target.module).items() if isinstance(value, str | SecretStr)]
     secrets = known_secrets([*uses.settings, *texts, *((name, os.environ.get(name)) for name in uses.variables)])
+    secrets.learn(None, [node for node in graph if node.name in uses.logins])
     warnings[:] = map(secrets.hide, warnings)
     files = code_files(target, app_text(target, kind, secrets), uses.modules, secrets)
     files[CONFIG] = config_text(kind, config, secrets, warnings).encode()
@@ -141,7 +142,20 @@ def _outside(uses: Uses, manifest: Manifest, outputs: Collection[Path]) -> Itera
             yield f"the graph writes {path}; make sure that the service can, or give a path inside this folder"
     for name, is_required in uses.variables.items():
         remedy = "set it for `deploy` and the service" if is_required else "it is not set here, so its default counts"
-        yield f"the code reads the variable {name}, whose value is not in the bundle; {remedy}"
+        if not any(name in names for names in uses.logins.values()):
+            yield f"the code reads the variable {name}, whose value is not in the bundle; {remedy}"
+    yield from _logins(uses)
     yield from uses.hints
     for name in manifest.secrets:
         yield f"the secret {name} is not in the bundle; install.sh asks for it, and `run` reads {variable_of(name)}"
+
+
+def _logins(uses: Uses) -> Iterator[str]:
+    """Yield a sentence for each group of nodes that can get their credentials from the same variables."""
+    for names in dict.fromkeys(uses.logins.values()):
+        nodes = ", ".join(node for node, its_names in uses.logins.items() if its_names == names)
+        if required := ", ".join(name for name in names if uses.variables.get(name)):
+            remedy = f"set {required} for the service, as here. If it has a role instead, bundle without them"
+        else:
+            remedy = f"unless the service has a role, or the code passes them, set those it needs of {', '.join(names)}"
+        yield f"the credentials of {nodes} are not in the bundle; {remedy}"

@@ -2,6 +2,7 @@
 
 These are the packages that the user's code imports, this package with some extras, and all that they require. Of a
 library that the user calls, an optional requirement counts if it was imported, as pandas imports openpyxl for a sheet.
+pyiceberg imports those for its catalogs and stores only when it connects, so they count if they are installed.
 """
 
 from __future__ import annotations
@@ -20,6 +21,9 @@ from streamweave_lab.installation import PACKAGE, PACKAGE_FOLDER, install_comman
 
 _LINUX = {"os_name": "posix", "sys_platform": "linux", "platform_system": "Linux"}
 _OWN = canonicalize_name(PACKAGE)
+_OF_ICEBERG = frozenset(
+    ("adlfs", "azure-identity", "boto3", "gcsfs", "google-auth", "google-cloud-bigquery", "kerberos", "psycopg2-binary")
+).union(("pyiceberg-core", "python-snappy", "s3fs", "sqlalchemy", "thrift", "thrift-sasl"))
 _OF_PYTORCH = ("torch", "torchaudio", "torchvision")
 _PYTORCH_BUILD = re.compile(r"[\d.]+\+(cpu|xpu|cu\d+|rocm[\d.]+)")
 """A release for which PyTorch has an index, named after the part behind the "+"."""
@@ -42,6 +46,9 @@ def requirement_files(imports: Collection[str], extras: Collection[str], warning
     own = f"[{','.join(sorted(extras))}]"
     needed = [Requirement(PACKAGE + own), *(Requirement(name) for each in imports for name in providers.get(each, ()))]
     called = {canonicalize_name(each.name) for each in needed[1:]} | {"fsspec"}  # it loads a package for s3://
+    if "iceberg" in extras:
+        loaded |= {name for name in installed if name in _OF_ICEBERG}
+        called |= {"pyiceberg", "sqlalchemy"}
     for requirement in needed:  # it grows meanwhile
         name = canonicalize_name(requirement.name)
         if package := installed.get(name):

@@ -13,6 +13,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from itertools import chain
 from pathlib import Path
 from traceback import walk_stack
 from typing import Any
@@ -36,6 +37,7 @@ _SYSTEM_FOLDERS = ("/dev", "/proc", "/sys", "/usr/lib", "/usr/share", "/etc/loca
 _OWN_READERS = ("linecache", "tempfile", "streamweave_lab.cli.load_graph")
 """Modules that open files for themselves, and not for the code that has called them."""
 _OF_POSTGRES = re.compile(r"PG(HOST|PORT|DATABASE|USER|PASSWORD|PASSFILE|SERVICE|SSL\w+)")
+_OF_ICEBERG = re.compile(r"PYICEBERG_(?!HOME$)")
 _VARIABLE = re.compile(r"(?:\w+\.)?(?:environ\[|environ\.get\(|getenv\()'(\w+)'")
 
 
@@ -57,6 +59,8 @@ class Uses:
     """The files that the code writes or removes while it builds the graph."""
     variables: dict[str, bool] = field(default_factory=dict)
     """Whether the service must have each: it is set here, or the code has no default for it."""
+    logins: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    """Those of them from which a node can get its credentials, by the node's name."""
     own_variables: set[str] = field(default_factory=set)
     """The variables that the code sets itself."""
     settings: list[tuple[str, object]] = field(default_factory=list)
@@ -66,7 +70,7 @@ class Uses:
     """The user's modules, which no installer has written."""
     extras: set[str] = field(default_factory=set)
     hints: list[str] = field(default_factory=list)
-    """A sentence for each secret variable that the graph may need, though nothing was seen to read it."""
+    """A sentence for each secret variable or file that the graph may need, though nothing was seen to read it."""
 
     def add_graph(self, graph: Graph, config: Config | None, code: str) -> None:
         """Add what a graph and its settings name. `code` is the text of the module or notebook that has made it."""
@@ -81,6 +85,9 @@ class Uses:
         self.imports = {name.partition(".")[0] for name in imported} - self.modules.keys() - sys.stdlib_module_names
         if "postgres" in self.extras:  # its client library reads these in C
             self.variables |= dict.fromkeys(filter(_OF_POSTGRES.fullmatch, os.environ), True)
+        if "iceberg" in self.extras:
+            self._add_catalogs()
+        self._add_logins(graph)
         self._add_hints(code, loaded)
         self.settings += values_of(config).items() if config else ()
         for node in graph:
@@ -102,6 +109,24 @@ class Uses:
         """Note that the user's code reads a variable."""
         if name not in _OF_EACH_MACHINE and name not in self.own_variables:
             self.variables[name] = is_required or self.variables.get(name, False)
+
+    def _add_logins(self, graph: Graph) -> None:
+        """Add the variables that nodes declare. The service needs those that are set here, but for one that expires."""
+        self.logins = {node.name: names for node in graph if (names := facts_of(node).variables)}
+        for name in chain(*self.logins.values()):
+            self.add_variable(name, is_required=name in os.environ and name != "AWS_SESSION_TOKEN")
+
+    def _add_catalogs(self) -> None:
+        """Add the places in which pyiceberg finds its catalogs. It looks there when it is imported, which is unseen."""
+        for name in filter(_OF_ICEBERG.match, os.environ):
+            self.add_variable(name, is_required=True)
+        folders = (Path(os.environ.get("PYICEBERG_HOME") or Path.home()), Path.home(), Path.cwd())
+        files = (folder / ".pyiceberg.yaml" for folder in folders)
+        if file := next((file for file in files if file.is_file()), None):
+            self.hints.append(
+                f"pyiceberg finds catalogs in {file}, which the service does not get; if the graph uses one, "
+                f"give the service its properties in variables such as PYICEBERG_CATALOG__DEFAULT__URI"
+            )
 
     def _add_hints(self, code: str, modules: set[str]) -> None:
         """Name the secret variables that the code or its libraries mention. A client may read its key at each call."""

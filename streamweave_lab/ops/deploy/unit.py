@@ -311,6 +311,7 @@ def _environment_lines(options: Systemd) -> list[str]:
     """Return the settings for variables and the working directory."""
     deployment = options.deployment
     lines = [f"EnvironmentFile=-{_CONFIG_FOLDER}/{deployment.name}/environment", "Environment=PYTHONUNBUFFERED=1"]
+    lines += ["# For large state and unfinished files; /tmp may be in memory.", "Environment=TMPDIR=/var/tmp"]
     lines += [f"Environment={variable(name, value)}" for name, value in deployment.log_variable.items()]
     if folder := options.working_directory:
         lines.append(f"WorkingDirectory={escape_specifiers(folder)}")

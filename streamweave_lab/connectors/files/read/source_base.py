@@ -31,6 +31,7 @@ from streamweave_lab.connector_base.splits.splits import Splits
 from streamweave_lab.connectors.files.file_set import FileSet, Paths
 from streamweave_lab.connectors.files.left_out import Notices
 from streamweave_lab.connectors.files.not_data import FolderRule
+from streamweave_lab.connectors.files.objects import S3_VARIABLES, with_secrets
 from streamweave_lab.connectors.files.partitions import PartitionTypes
 from streamweave_lab.connectors.files.places import STDIN, is_pipe, locate
 from streamweave_lab.connectors.files.read.reader import KnownFile, Reader
@@ -105,6 +106,8 @@ class FileSourceBase(InSplits[T], Divisible):
         self._is_list = not isinstance(path, str | os.PathLike)
         paths = [path] if isinstance(path, str | os.PathLike) else _as_path_list(self, path)
         self._places = tuple(locate(each, storage_options) for each in paths)
+        if self._is_on_s3():
+            self._drawn_secrets = with_secrets(storage_options)  # the run and `bundle` hide these
         shown = [str(place) if isinstance(place, Url) else place for place in self._places]
         self.path: Any = shown if self._is_list else shown[0]
         self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
@@ -143,7 +146,12 @@ class FileSourceBase(InSplits[T], Divisible):
             reads_pipe=lambda: any(map(is_pipe, self._places)),
             limits=lambda: self._reader.limits if self._reader else (),
             field_names=self._field_names,
+            variables=S3_VARIABLES if self._is_on_s3() else (),
         )
+
+    def _is_on_s3(self) -> bool:
+        layers = (str(place).rpartition("::")[2] for place in self._places if isinstance(place, Url))
+        return any(layer.startswith(("s3://", "s3a://")) for layer in layers)
 
     def _field_names(self) -> list[str]:
         """Return the columns of the first table that was opened, or the fields of the class in `types=`."""
