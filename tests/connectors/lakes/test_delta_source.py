@@ -7,6 +7,7 @@ from datetime import UTC, date, datetime
 from decimal import Decimal
 from itertools import pairwise
 from operator import itemgetter
+from types import SimpleNamespace
 
 import polars as pl
 import pyarrow as pa
@@ -16,7 +17,7 @@ from pyarrow import parquet
 
 import streamweave_lab as sw
 from streamweave_lab.connectors import Delta, JSONLinesFile
-from streamweave_lab.connectors.lakes import delta_read_log
+from streamweave_lab.connectors.lakes import delta_read_files, delta_read_log
 from streamweave_lab.errors import GapError, GraphError, RunFailedError, ServerError, StateError
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.source import Since
@@ -219,6 +220,18 @@ def test_partitions_that_overlap_in_time_are_merged_so_that_no_row_is_late(tmp_p
     assert [each.value for each in run["out"].items] == [100] * 60
 
 
+def test_a_remote_file_gives_each_range_of_its_bytes_and_keeps_few_blocks(monkeypatch):
+    monkeypatch.setattr(delta_read_files, "_BLOCK_BYTES", 4)
+    data = bytes(range(18))
+    content = SimpleNamespace(fetch=lambda start, end: data[start:end], is_among_few=False)
+    with delta_read_files._RemoteFile(content, len(data)) as file:
+        for start in range(20):
+            for size in range(20):
+                file.seek(start)
+                assert file.read(size) + file.read() == data[start:]
+                assert len(file._block_by_start) <= 2
+
+
 def test_on_shards_each_row_comes_once(table):
     run = sw.Graph("g", Delta("rows", table) >> sw.Collect("out")).run_to_end(shards=3)
     assert sorted(ids(run["out"].items)) == [0, 1, 2, 3, 4, 5]
@@ -311,6 +324,7 @@ def test_appends_come_once_in_the_order_of_their_commits_and_compactions_are_ign
     assert ids(drive.now()) == [9, 8, 7]
     assert drive.now() == []
     assert saved(drive)["files"] == []
+    assert not drive.node._splits.all
     assert drive.node.detected_format == {"version": str(DeltaTable(table).version())}
 
 
@@ -406,6 +420,19 @@ def test_it_goes_on_when_only_commits_that_it_has_read_are_cleaned_up(table, pol
     append(table, [6])
     clean_log(table, 0, 1)
     assert ids(drive.now()) == ids(resumed(source, state).now()) == [6]
+
+
+def test_a_table_whose_newest_version_is_only_in_a_checkpoint_is_watched_too(table, polled):
+    behind = polled(Delta("rows", table, version=0, follow=True))
+    take(behind, 3)
+    clean_log(table, 0, 1)
+    with pytest.raises(GapError, match="no longer has version 1"):
+        behind.now()
+    drive = polled(Delta("rows", table, follow=True))
+    assert len(drive.now()) == 6
+    shutil.rmtree(table)
+    with pytest.raises(GapError, match="was dropped"):
+        drive.now()
 
 
 def test_a_damaged_commit_is_named(table, polled):
@@ -505,6 +532,12 @@ def test_only_states_before_the_end_of_a_lost_file_need_it(table, history, monke
         answers = [why_not(source, state, later) for state in states]
         assert [index for index, why in enumerate(answers) if why] == needing_it
         assert answers[0].endswith("probably to a vacuum")
+
+
+def test_the_next_commit_is_looked_for_although_none_of_its_rows_were_committed(table, history):
+    source, states = history
+    (table / action_in(table, 2, "add")["path"]).unlink()
+    assert "has lost the file" in source._why_not_again(Since([states[2]], [], 6, 6, was_committed=False))
 
 
 def test_a_deletion_takes_rows_only_from_a_state_that_has_no_version_yet(table, history):

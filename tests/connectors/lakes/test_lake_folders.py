@@ -60,6 +60,13 @@ def test_parquet_files_beside_a_table_are_read(top, path):
     assert len(read(c.Parquet("rows", f"{top}/{path}"))) == 6
 
 
+def test_a_table_without_partitions_is_found_among_many_plain_folders(tmp_path):
+    store = fsspec.filesystem("memory")
+    top = f"/{tmp_path.name}"
+    store.pipe({f"{top}/{n}/a.parquet": b"" for n in range(9)} | {f"{top}/7/_delta_log/{COMMIT}": b""})
+    assert remote_table_around(store, top, [f"{top}/{n}" for n in range(9)]) == LakeFolder("Delta", f"{top}/7")
+
+
 def test_files_that_are_named_one_by_one_are_read(lake):
     files = deltalake.DeltaTable(lake / "sales").file_uris()
     assert len(read(c.Parquet("rows", files[0]))) == 1
