@@ -68,7 +68,7 @@ def bundle_of(
     uses.folders -= {Path(name) for name in (graph.name, *graph.nodes)}  # the bundle often has the graph's name
     texts = [(name, value) for name, value in vars(target.module).items() if isinstance(value, str | SecretStr)]
     secrets = known_secrets([*uses.settings, *texts, *((name, os.environ.get(name)) for name in uses.variables)])
-    secrets.learn(None, [node for node in graph if node.name in uses.logins])
+    secrets.learn(uses.options)
     warnings[:] = map(secrets.hide, warnings)
     files = code_files(target, app_text(target, kind, secrets), uses.modules, secrets)
     files[CONFIG] = config_text(kind, config, secrets, warnings).encode()

@@ -65,6 +65,8 @@ class Uses:
     """The variables that the code sets itself."""
     settings: list[tuple[str, object]] = field(default_factory=list)
     """The names and values of the configuration, and of each server that the code has given to a node."""
+    options: list[object] = field(default_factory=list)
+    """What other nodes were given that has secrets in it, such as `storage_options`."""
     imports: set[str] = field(default_factory=set)
     modules: dict[str, SentModule] = field(default_factory=dict)
     """The user's modules, which no installer has written."""
@@ -97,6 +99,8 @@ class Uses:
                 self.followed.update(places)
             if isinstance(node, Served) and node._server_now:
                 self.settings += [(f"{node.name}.{name}", value) for name, value in values_of(node.server).items()]
+            else:
+                self.options.append(getattr(node, "_drawn_secrets", None))
         for name, value in self.settings:
             self._add_setting(name, value)
         for path, who in self.read.items():  # compiled libraries, such as SQLite, write without an audit event
