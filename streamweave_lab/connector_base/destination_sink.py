@@ -1,9 +1,10 @@
 """DestinationSink: the base of sinks that write each row once, on one event loop and on the shards of a cluster.
 
 A subclass makes the `Destination`, which talks to the file, table or server. This class passes the engine's hooks on to
-a *driver*, which buffers the rows, writes them and retries. There are two drivers:
+a *driver*, which buffers the rows, writes them and retries. There are three drivers:
 
 - `AfterCommit` saves the rows in a checkpoint, and writes them when that is committed.
+- `Staged` saves only the names of staged files in a checkpoint, and publishes the files when that is committed.
 - `AtOnce` writes them as they come. It is used without checkpoints, and for built-in sinks on one event loop that have
   an `Undoable`, with which a resumed run removes the rows from after its checkpoint.
 
@@ -19,13 +20,14 @@ from copy import copy
 from inspect import getattr_static
 from os import PathLike
 from threading import get_ident
-from typing import Any, ClassVar, Self
+from typing import Any, ClassVar, Self, cast
 
 from streamweave_lab.connector_base.destination import Destination, Pending, check_methods, optional_method
 from streamweave_lab.connector_base.driver.after_commit import AfterCommit
 from streamweave_lab.connector_base.driver.at_once import AtOnce
 from streamweave_lab.connector_base.driver.common import Driver
 from streamweave_lab.connector_base.driver.handover import MOVED, Handover
+from streamweave_lab.connector_base.driver.staged import Staged
 from streamweave_lab.connector_base.undoable import Undoable
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
@@ -56,6 +58,8 @@ class DestinationSink(Sink[Any], Committing):
 
     _can_undo: ClassVar[bool] = False
     """Whether this sink has an `Undoable`."""
+    _stages_files = False
+    """Whether its destination is a `StagedDestination`, which undoes rows by itself."""
     _may_lose_rows: ClassVar[bool] = False
     """Whether a failover may lose written rows. Each `write` or `sync` then looks for that, also after the last row."""
     _checks_each_start: ClassVar[bool] = False
@@ -161,6 +165,8 @@ class DestinationSink(Sink[Any], Committing):
     def _new_driver(self) -> Driver:
         destination = self.destination()
         check_methods(self, destination)
+        if self._stages_files:
+            return Staged(self, destination)
         if self._needs_commits(has_store=self._link is not None and self._link.has_store):
             return AfterCommit(self, destination)
         return AtOnce(self, destination, self._undoable(destination))
@@ -211,6 +217,8 @@ class DestinationSink(Sink[Any], Committing):
 
     def _give_up_gone_rows(self, state: Mapping[str, Any]) -> None:
         """Prepare the output for going on from `state`, although rows are gone. This may be repeated."""
+        if self._stages_files:
+            cast(Any, self.destination()).settle(state)
 
     def _replaces_old_rows(self) -> bool:
         """Return whether a run that is not resumed removes the rows of an earlier one."""
@@ -259,7 +267,7 @@ class DestinationSink(Sink[Any], Committing):
     def _needs_commits(self, *, has_store: bool) -> bool:
         """Return whether rows must wait for the commit of a checkpoint. This chooses the driver."""
         is_on_shard = self._placement is not None
-        return is_on_shard or (has_store and not self._can_undo)
+        return is_on_shard or self._stages_files or (has_store and not self._can_undo)
 
     def _is_commit_due(self) -> bool:
         """Return whether the destination needs a checkpoint although no row has come."""

@@ -53,7 +53,12 @@ def new_writer(sink: DestinationSink) -> str:
     """Return the name for a writer of `sink` that has no checkpoint yet."""
     # A sink has a handover if it continues the work of other writers.
     line = "" if sink._handover is None else sink._handover.line
-    return f"{uuid4().hex[:12]}_{line}" if line else uuid4().hex
+    return writer_of_line(line) if line else uuid4().hex
+
+
+def writer_of_line(line: str) -> str:
+    """Return a new name for a later writer."""
+    return f"{uuid4().hex[:12]}_{line}"
 
 
 def may_go_back(sink: DestinationSink) -> bool:

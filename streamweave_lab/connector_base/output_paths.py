@@ -18,6 +18,12 @@ _URL = re.compile(r"((?:\w+::)*[A-Za-z][\w+.-]+):/")
 """A scheme such as "s3" or "zip::s3". Only one slash must follow, because Path("s3://a") has lost the other."""
 
 
+def url_in(path: str | os.PathLike[str]) -> str | None:
+    """Return the URL that `path` is, also if `Path` has dropped a slash of it; None for a local path."""
+    text = os.fspath(path)
+    return (found := _URL.match(text)) and f"{found[1]}://{re.sub('/+', '/', text[found.end() :]).lstrip('/')}"
+
+
 def local_path(node: object, path: str | os.PathLike[str]) -> Path:
     """Return `path` with `~` expanded. Raises: GraphError for a URL."""
     if url := _URL.match(os.fspath(path)):  # the message leaves out the rest, which may hold a password

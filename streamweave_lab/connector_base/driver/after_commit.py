@@ -41,6 +41,8 @@ if TYPE_CHECKING:
 class AfterCommit(Driver):
     """Asks for checkpoints, and writes their rows when the run calls `committed`."""
 
+    cuts_output = False
+
     def __init__(self, sink: DestinationSink, destination: Destination) -> None:
         # At most half of the buffer goes into a write, so that the other half can fill meanwhile.
         size = WriteSize(first_rows=1_000, max_rows=common.MAX_WAITING_ROWS // 2, target_seconds=1.0, max_growth=50)
@@ -161,7 +163,7 @@ class AfterCommit(Driver):
         return is_writing or not self.has_room
 
     @property
-    def room_needed(self) -> int:
+    def room_needed(self) -> int | None:
         """How many items the run should keep on their way to the sink: enough for two writes."""
         return 2 * self._write_size
 

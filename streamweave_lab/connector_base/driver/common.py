@@ -73,6 +73,8 @@ class Driver(ABC):
     """Writes the rows of one sink in one run. `size` adapts how many rows go into one write."""
 
     _undoable: Undoable | None = None
+    cuts_output = True
+    """Whether `go_back` may remove rows, so that the sources must be asked first."""
 
     def __init__(self, sink: DestinationSink, destination: Destination, size: WriteSize, *, is_quick: bool) -> None:
         self._sink = sink
@@ -381,6 +383,10 @@ class Driver(ABC):
     def items_from(self, row: int) -> int:
         """Return how many items the sink has taken from this row on."""
         return max(0, self._waiting.end - row) + len(self._waiting.held)
+
+    def waiting_since(self, began: float) -> float:
+        """Return since when a call of the destination, which `began` then, has shown no progress."""
+        return began
 
     def seconds_in_thread(self) -> float:
         """Return for how long the sink's thread has written."""

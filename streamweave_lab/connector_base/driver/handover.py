@@ -22,12 +22,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab.connector_base.destination import Gone, Pending, checked_answer, is_ahead, optional_method
 from streamweave_lab.connector_base.driver.at_once import tell_of_later_rows
 from streamweave_lab.connector_base.driver.gone_rows import look_for_rows
-from streamweave_lab.connector_base.lineage import GivenUp, generation_of, next_line, writer_in
+from streamweave_lab.connector_base.lineage import GivenUp, TakenBack, generation_of, next_line, writer_in
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.destination_sink import DestinationSink
@@ -257,6 +257,19 @@ class Handover:
         """Whether there is a rollback, so that `finish` removes rows that a newer checkpoint may count on."""
         return any(map(_is_rollback, self._former))
 
+    @property
+    def rollbacks(self) -> list[GivenUp]:
+        """The rollbacks that are this shard's job, if one shard can do them for all."""
+        states = [former["state"] for former in self._former]
+        return [GivenUp(*state[_GIVEN_UP]) for state in states if _GIVEN_UP in state and self._answers_for_rollbacks]
+
+    @property
+    def _answers_for_rollbacks(self) -> bool:
+        """All shards get a rollback, unless it is of one shard's lost commits. The first one answers for it."""
+        placement = self._sink._placement
+        is_first_shard = placement is None or placement.shard == min(placement.shards, default=placement.shard)
+        return is_first_shard or bool(self.saved.get("lost commits"))
+
     def added_to(self, state: dict[str, Any]) -> dict[str, Any]:
         """Return the state of the sink's own writer, with what is left to do."""
         is_done = not self._former and not self._refused
@@ -276,12 +289,10 @@ class Handover:
 
     def _former_writers(self) -> list[tuple[DestinationSink, dict[str, Any]]]:
         """Return the sink as it was for each former writer that is this shard's job, and its state."""
-        placement = self._sink._placement
-        is_first_shard = placement is None or placement.shard == min(placement.shards, default=placement.shard)
         writers: list[tuple[int | None, dict[str, Any]]] = []
         for former in self._former:
             state = former["state"]
-            if _GIVEN_UP in state and (is_first_shard or self.saved.get("lost commits")):  # all shards get a rollback
+            if _GIVEN_UP in state and self._answers_for_rollbacks:
                 writers += GivenUp(*state[_GIVEN_UP]).states
             elif not _is_rollback(former):
                 writers.append((former["shard"], state))
@@ -329,16 +340,23 @@ class Handover:
     def _finish_writer(self, sink: DestinationSink, former: _Former) -> None:
         """End a writer that numbers its rows. If the store has lost its last commits, their rows stay."""
         pending = Pending(**former["state"])
+        if sink._stages_files:
+            if cast(Any, sink.destination()).settle(former["state"]) and sink._removes_rows():
+                self._tell_of_lost_commits()
+            return
         with closing(sink.destination()) as destination:
             has_later_rows = not sink._is_being_finished(pending) and is_ahead(destination, pending)
         if has_later_rows:
-            text = f"{sink.name} keeps the rows of commits that the store has lost, so they may be there twice"
-            self._sink.tell("sink.rows_kept", text, "warning")
+            self._tell_of_lost_commits()
         if has_later_rows and sink._can_undo:  # its last file has more rows than `pending` knows
             self._take_back(_of_one_writer(former, keeps_rows=True))
         else:
             sink._note_finishing(pending)
             self._refused += _write_last_rows(sink, pending)
+
+    def _tell_of_lost_commits(self) -> None:
+        text = f"{self._sink.name} keeps the rows of commits that the store has lost, so they may be there twice"
+        self._sink.tell("sink.rows_kept", text, "warning")
 
     def _check_taking_back(self, given_up: GivenUp) -> None:
         """Raise an exception if the destination cannot return to the states of a rollback."""
@@ -354,13 +372,14 @@ class Handover:
     def _take_back(self, given_up: GivenUp) -> None:
         """Do a rollback, and report how many rows were removed, and why some are left."""
         sink = self._sink
-        with closing(_undoable_of(sink)) as undoable:
-            taken = undoable.take_back(given_up)
-        self._refused += taken.refused
-        for why in dict.fromkeys(taken.kept):
-            text = f"{sink.name} cannot remove all later rows, because {why}; those that come again are there twice"
-            sink.tell("sink.rows_kept", text, "warning")
-        tell_of_later_rows(sink, taken.rows, ())
+        if not sink._stages_files:
+            with closing(_undoable_of(sink)) as undoable:
+                taken = undoable.take_back(given_up)
+            self._refused += taken.refused
+            tell_of_rollback(sink, taken)
+        elif self._answers_for_rollbacks:  # the files of new writers have other names, so the others need not wait
+            taken = cast(Any, sink.destination()).take_back(given_up)
+            tell_of_rollback(sink, TakenBack(0) if given_up.keeps_rows else taken)
 
     def _sink_of(self, former: _Former) -> DestinationSink:
         """Return a copy of the sink with the file names and the mode of a former writer."""
@@ -368,6 +387,14 @@ class Handover:
         if sink._can_undo and not former["appends"]:
             vars(sink)["mode"] = self._original_mode
         return sink
+
+
+def tell_of_rollback(sink: DestinationSink, taken: TakenBack) -> None:
+    """Report how many rows a rollback has removed, and why some are left."""
+    for why in dict.fromkeys(taken.kept):
+        text = f"{sink.name} cannot remove all later rows, because {why}; those that come again are there twice"
+        sink.tell("sink.rows_kept", text, "warning")
+    tell_of_later_rows(sink, taken.rows, ())
 
 
 def _undoable_of(sink: DestinationSink) -> Undoable:

@@ -11,7 +11,6 @@ import re
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from datetime import datetime
 from math import inf
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -30,7 +29,10 @@ from streamweave_lab.state.file_errors import explain_errors
 from streamweave_lab.state.outages import NeverAnsweredError
 from streamweave_lab.state.system_files import sync_file, sync_folder
 
-S3_VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_ENDPOINT_URL")
+S3_VARIABLES = (
+    *("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"),
+    *("AWS_REGION", "AWS_DEFAULT_REGION", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"),
+)
 _S3_NAMES = {
     "access_key_id": "key",
     "secret_access_key": "secret",
@@ -46,8 +48,20 @@ _SECRET_NAME = re.compile(r"(?i)key|secret|token|pass|credential|connection_stri
 _PART_BYTES = 8 * 2**20
 """S3 wants at least 5 MiB for each part of an upload."""
 _MOST_PARTS = 10_000
-_PASSING_CODES = ("RequestTimeout", "ConditionalRequestConflict", "OperationAborted", "NoSuchUpload", "InternalError")
+_PASSING_CODES = (
+    *("RequestTimeout", "IncompleteBody", "BadDigest", "InternalError"),
+    *("ConditionalRequestConflict", "OperationAborted", "NoSuchUpload"),
+)
 """S3 sends these with a status that would otherwise mean a lasting error."""
+_EXPIRED = ("ExpiredToken", "TokenRefreshRequired")
+_REMEDIES = {
+    "NoSuchBucket": "create the bucket, or check its name",
+    "KeyTooLongError": "a name may have 1,024 bytes, so shorten the path or the values of its partitions",
+    "RequestTimeTooSkewed": "set this machine's clock",
+    **dict.fromkeys(_EXPIRED, "renew the credentials, and resume"),
+}
+_CLIENTS: dict[str, Any] = {}
+"""They stay for ever: if one were collected on a run's loop, s3fs would close it on that wrong loop."""
 
 
 class Upload(NamedTuple):
@@ -55,7 +69,6 @@ class Upload(NamedTuple):
 
     name: str
     id: str
-    began: datetime
 
 
 def with_secrets(options: Mapping[str, Any] | None) -> dict[str, Any]:
@@ -70,9 +83,23 @@ def with_secrets(options: Mapping[str, Any] | None) -> dict[str, Any]:
     return {name: kept(str(name), value) for name, value in (options or {}).items()}
 
 
+def keep_secret(node: Any, options: dict[str, Any]) -> None:
+    """Give a node its `storage_options` as `with_secrets` has returned them. The run then masks those secrets."""
+    positional, keywords = node._arguments
+    node._drawn_secrets = options
+    if keywords.get("storage_options"):
+        node._arguments = positional, keywords | {"storage_options": options}
+
+
 def plain_options(options: Mapping[str, Any]) -> dict[str, Any]:
     """Return the result of `with_secrets` as libraries need it."""
     return {name: plain_options(each) if isinstance(each, dict) else revealed(each) for name, each in options.items()}
+
+
+def masked(error: BaseException, options: object) -> str:
+    """Return the first line of a library's error, without the secrets in `options` or in the environment."""
+    text = hide_undeclared(with_masks(str(error), map(str, secrets_in(options)), SHORTEST))
+    return text.strip().partition("\n")[0] or type(error).__name__
 
 
 class ObjectFolder:
@@ -102,7 +129,7 @@ class ObjectFolder:
         self._connect = connect
         self._system: Any = None
         self._root = self.url.rpartition("://")[2]
-        with needing(f"writing to {Url(text)}", "s3" if self.is_s3 else "folders"):
+        with needing(f"access to {Url(text)}", "s3" if self.is_s3 else "folders"):
             import fsspec  # noqa: F401
 
             if self.is_s3:
@@ -113,7 +140,7 @@ class ObjectFolder:
     def _check_url(self) -> None:
         url = Url(self.url)
         if url.is_web or "::" in self.url or not self._root:
-            raise GraphError(f"{url} cannot be written; give a local path, or an object store as in s3://bucket/sales")
+            raise GraphError(f"{url} cannot be used; give a local path, or an object store as in s3://bucket/sales")
         if str(url) != self.url and self.is_s3:
             raise GraphError(f"{url} has a login or a query; pass credentials in storage_options= instead")
         if not self.is_s3:
@@ -128,26 +155,19 @@ class ObjectFolder:
     @property
     def system(self) -> Any:
         """The file system of fsspec. Use it inside `asking`."""
-        if self._system is None:
+        if self._system is None and self._connect is not None:
+            self._system = self._connect()
+        elif self._system is None and self.is_s3:
+            self._system = _s3_client(s3fs_options(plain_options(self.options)))
+        elif self._system is None:
             import fsspec
 
-            if self._connect is not None:
-                self._system = self._connect()
-            else:
-                options = s3fs_options(plain_options(self.options)) if self.is_s3 else plain_options(self.options)
-                self._system, self._root = fsspec.core.url_to_fs(self.url, skip_instance_cache=True, **options)
-            if self.is_s3:
-                self._system.retries = 1
+            self._system, self._root = fsspec.core.url_to_fs(self.url, **plain_options(self.options))
         return self._system
 
     def path_of(self, name: str) -> str:
         """Return the path by which `system` knows a name."""
         return f"{self._root}/{name}".removesuffix("/")
-
-    def masked(self, error: BaseException) -> str:
-        """Return the first line of a library's error, without credentials."""
-        secrets = map(str, secrets_in(self.options))
-        return hide_undeclared(with_masks(str(error), secrets, SHORTEST)).strip().partition("\n")[0] or repr(error)
 
     @contextmanager
     def asking(self) -> Iterator[Any]:
@@ -176,20 +196,29 @@ class ObjectFolder:
         if status == 412 or isinstance(error, FileExistsError):
             return FileExistsError(f"{self} has this file already")
         if isinstance(error, FileNotFoundError) and code not in ("NoSuchBucket", *_PASSING_CODES):
-            return FileNotFoundError(f"{self} lacks a file: {self.masked(error)}")
-        self._system = None  # the next one looks for credentials again
+            return FileNotFoundError(f"{self} lacks a file: {masked(error, self.options)}")
         is_cut = any(type(each).__name__ in ("ClientPayloadError", "ResponseStreamingError") for each in causes)
-        if is_cut or is_connection_error(error) or code in _PASSING_CODES:
-            away = AwayError(f"{self} cannot be reached: {self.masked(error)}", backoff=status is not None)
+        if is_cut or is_connection_error(error) or code in _PASSING_CODES or (self.has_answered and code in _EXPIRED):
+            if code in _EXPIRED:  # try once more, with the credentials that there are now
+                self._forget_client()
+            away = AwayError(f"{self} cannot be reached: {masked(error, self.options)}", backoff=status is not None)
             away.__cause__ = None if self.has_answered or status else NeverAnsweredError(str(away))
             return away
+        self._forget_client()
         remedy = "check the address and storage_options="
-        if code == "NoSuchBucket":
-            remedy = "create the bucket, or check its name"
+        if code in _REMEDIES:
+            remedy = _REMEDIES[code]
         elif status in (401, 403) or isinstance(error, PermissionError) or "Credentials" in type(error).__name__:
             variables = ", or in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY," if self.is_s3 else ""
             remedy = f"check the credentials in storage_options={variables} and that they may list, read and write"
-        return ServerError(f"{self} cannot be used: {self.masked(error)}; {remedy}")
+        return ServerError(f"{self} cannot be used: {masked(error, self.options)}; {remedy}")
+
+    def _forget_client(self) -> None:
+        """Have the next request look for credentials again."""
+        for key in [key for key, client in _CLIENTS.copy().items() if client is self._system]:
+            _CLIENTS[uuid4().hex] = _CLIENTS.pop(key, self._system)
+        self._system = None
+        self.has_answered = False
 
     def versions(self, folder: str = "", beginning: str = "") -> dict[str, str]:
         """Return the files in a folder and below it, each with a text that changes when the file does.
@@ -215,11 +244,16 @@ class ObjectFolder:
 
     def version_of(self, name: str) -> str | None:
         """Return what `versions` has for one file; None if it does not exist."""
-        folder, _, beginning = name.rpartition("/")
-        return self.versions(folder, beginning).get(name)  # a listing, because S3 answers 403 for a missing file
+        if not self.is_s3:
+            with suppress(FileNotFoundError), self.asking() as system:
+                system.invalidate_cache()
+                return _version(system.info(self.path_of(name)))
+            return None
+        folder, _, beginning = name.rpartition("/")  # a listing, because the errors of HEAD have no code
+        return self.versions(folder, beginning).get(name)
 
     def _pages(self, request: str, start: str, **markers: str) -> Iterator[dict[str, Any]]:
-        """Yield S3's pages for a prefix. `markers` says which field of an answer goes into which of the next request."""
+        """Yield S3's pages for a prefix. `markers` maps fields of an answer to those of the next request."""
         bucket, _, prefix = start.partition("/")
         following: dict[str, str] = {}
         while True:
@@ -265,7 +299,10 @@ class ObjectFolder:
                 system.rm_file(self.path_of(name))
 
     def uploads(self, folder: str = "") -> list[Upload]:
-        """Return the unfinished uploads below a folder; none if the store has no such thing, or does not tell."""
+        """Return the unfinished uploads below a folder; none if the store has no such thing."""
+        if self.is_local:
+            drafts = Path(self.path_of(folder)).rglob(".*.draft")
+            return [*map(self._local_upload, drafts)]
         if not self.is_s3:
             return []
         markers = {"NextKeyMarker": "KeyMarker", "NextUploadIdMarker": "UploadIdMarker"}
@@ -273,10 +310,16 @@ class ObjectFolder:
             pages = [*self._pages("list_multipart_uploads", self.path_of(folder) + "/", **markers)]
         root = (self.path_of("") + "/").partition("/")[2]
         found = (each for page in pages for each in page.get("Uploads", ()))
-        return [Upload(each["Key"].removeprefix(root), each["UploadId"], each.get("Initiated")) for each in found]
+        return [Upload(each["Key"].removeprefix(root), each["UploadId"]) for each in found]
+
+    def _local_upload(self, draft: Path) -> Upload:
+        return Upload(draft.with_name(draft.name[1:].rsplit(".", 2)[0]).relative_to(self.url).as_posix(), str(draft))
 
     def abort(self, upload: Upload) -> None:
         """Remove the parts of an unfinished upload."""
+        if self.is_local:
+            Path(upload.id).unlink(missing_ok=True)
+            return
         bucket, _, key = self.path_of(upload.name).partition("/")
         with self.asking() as system, suppress(FileNotFoundError):
             system.abort_mpu(bucket, key, upload.id)
@@ -288,8 +331,21 @@ class ObjectFolder:
         return Callback(hooks={"answer": lambda *_, **__: setattr(self, "waiting_since", SYSTEM_CLOCK.now())})
 
 
+def _s3_client(options: dict[str, Any]) -> Any:
+    """Return this process's client for these options and the present environment."""
+    from s3fs import S3FileSystem
+
+    variables = sorted(pair for pair in os.environ.items() if pair[0].startswith("AWS_"))
+    key = repr([os.getpid(), options, variables])
+    if key not in _CLIENTS:
+        client = S3FileSystem(skip_instance_cache=True, **options)
+        client.retries = 1
+        _CLIENTS.setdefault(key, client)
+    return _CLIENTS[key]
+
+
 def s3fs_options(given: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the options for s3fs. `given` may also have the names of deltalake and Polars; others of those are left out."""
+    """Return the options for s3fs. `given` may also have those of deltalake and Polars."""
     options = {name: value for name, value in given.items() if _OF_S3FS.fullmatch(name)}
     others = {name.lower().removeprefix("aws_"): value for name, value in given.items() if name not in options}
     options |= {_S3_NAMES[name]: value for name, value in others.items() if name in _S3_NAMES}

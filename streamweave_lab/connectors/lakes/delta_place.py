@@ -7,20 +7,15 @@ import re
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.objects import ObjectFolder, plain_options, s3fs_options
-from streamweave_lab.errors import AwayError, ServerError, StreamweaveError
+from streamweave_lab.connectors.lakes.library_calls import LibraryCalls
 from streamweave_lab.extras import needing
-from streamweave_lab.network_errors import is_connection_error
 
 if TYPE_CHECKING:
     from deltalake import DeltaTable
 
 T = TypeVar("T")
 
-_ATTEMPTS = 5
-_RECENT_SECONDS = 300.0
-"""After so many failures in this time while the store answers, an error of the library counts as lasting."""
 _RESOLVED = re.compile(
     r"(?i)(aws_)?(key|secret|token|access_key_id|secret_access_key|session_token|endpoint.*|profile)"
 )
@@ -35,7 +30,7 @@ class DeltaPlace:
             import deltalake  # noqa: F401
             import pyarrow  # noqa: F401
         self.folder = ObjectFolder(path, storage_options)
-        self._failures: list[float] = []
+        self.calls = LibraryCalls(f"the Delta table {self}", {})
 
     def __str__(self) -> str:
         return str(self.folder)
@@ -55,23 +50,9 @@ class DeltaPlace:
 
         return self.call(load)
 
-    def call(self, call: Callable[[], T]) -> T:
-        """Make a call of the library. Raises: AwayError if it should be repeated; otherwise ServerError.
-
-        The library's errors have no codes. So this asks the store itself what is wrong.
-        """
-        try:
-            return call()
-        except StreamweaveError:
-            raise
-        except Exception as error:
-            problem, is_away = self.folder.masked(error), is_connection_error(error)
-        self.folder.version_of("_delta_log/_last_checkpoint")
-        now = SYSTEM_CLOCK.now()
-        self._failures = [*(each for each in self._failures if each > now - _RECENT_SECONDS), now]
-        if is_away or (len(self._failures) < _ATTEMPTS and not self.folder.is_local):
-            raise AwayError(f"the Delta table {self} cannot be used now: {problem}", backoff=True)
-        raise ServerError(f"the Delta table {self} cannot be used: {problem}")
+    def call(self, call: Callable[[], T], *, is_long: bool = False) -> T:
+        """Make a call of the library. Raises: AwayError if it should be repeated; otherwise ServerError."""
+        return self.calls.make(call, self.folder, is_long=is_long)
 
     def options(self) -> dict[str, str]:
         """Return the library's `storage_options`. On S3 they have the credentials that botocore finds now."""

@@ -213,9 +213,16 @@ class Commits:
             done, _ = await asyncio.wait([answer], timeout=SAY_AFTER / 4)  # often enough to report a wait in time
             if done:
                 return answer.result()
-            since = self._in_store_since if name == STORE else began
+            since = self._waiting_since(name, began)
             if SYSTEM_CLOCK.now() - since >= usual_seconds and not self._run.lifecycle.over:
                 self._outages[name].silent(callee, usual_seconds, self._run.core.clock.now())
+
+    def _waiting_since(self, name: str, began: float) -> float:
+        """Return since when a call, which `began` then, has shown no progress."""
+        if name == STORE:
+            return self._in_store_since
+        runner = self._run.core.by_name[name]
+        return runner.driver.waiting_since(began) if isinstance(runner, DestinationRunner) and runner.driver else began
 
     def _connect(self, runner: NodeRunner, *, has_store: bool) -> None:
         """If a node acts at commits, give it its link, and note what to call after each commit."""

@@ -74,7 +74,7 @@ class StartSteps:
             self.checks.append(Step(name, driver, driver.check))
             if resume is not None and driver.is_resumed:
                 sources = _sources_of(core, runner)
-                if runner.node._removes_rows() and not isinstance(driver, AfterCommit):
+                if runner.node._removes_rows() and driver.cuts_output:
                     self._plan_questions(sources, resume)
                 self.undoings.append(Step(name, driver, partial(self._go_back, driver, sources, resume)))
                 if resume.way_back is not None:  # the run goes back to a savepoint

@@ -16,16 +16,18 @@ import os
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from copy import copy
 from pathlib import Path
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self, cast
 
 from streamweave_lab.connector_base.checks import check_folder, folder_for
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.driver.handover import states_of_writers
 from streamweave_lab.connector_base.lineage import TakenBack
-from streamweave_lab.connector_base.output_paths import Mode, check_mode_and_limits, local_path
+from streamweave_lab.connector_base.output_paths import Mode, check_mode_and_limits, local_path, url_in
+from streamweave_lab.connectors.files.lake_folders import local_table_around
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.records.source import RecordSource
+from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.file_names import (
     check_all_empty,
@@ -39,7 +41,7 @@ from streamweave_lab.connectors.files.write.partitioned.notes import notes_of, p
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning, warn_of_braces
 from streamweave_lab.connectors.files.write.replacement import Replacement
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.errors import StateError
+from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.expressions import col
@@ -49,10 +51,13 @@ from streamweave_lab.graph.placement import Placement
 from streamweave_lab.showing import some_of
 from streamweave_lab.state.file_errors import explain_errors
 
+if TYPE_CHECKING:
+    from streamweave_lab.connectors.files.objects import ObjectFolder
+
 _FIRST_DATE = 10_000
 """From here on, a number in the name of somebody else's file is taken for a date, and not mentioned."""
 _MAX_NAMES = 3
-_FEWEST_IN_COLUMNS = 24
+FEWEST_IN_COLUMNS = 24
 """Fewer rows are encoded more quickly one by one."""
 
 
@@ -71,6 +76,8 @@ class FileSink(DestinationSink, TakesColumns):
     _usual_suffix = ""
     _partitioning: Partitioning | None = None
     """Set by `partition_by=`. `path` is then its anchor."""
+    _objects: ObjectFolder | None = None
+    """Set if the path is a URL: the folder in which `path` lies. The files are then staged; see `staged/`."""
 
     def __init__(
         self,
@@ -80,10 +87,12 @@ class FileSink(DestinationSink, TakesColumns):
         max_bytes: int | None,
         max_seconds: Duration | None,
         partition_by: str | Sequence[str] | None = None,
+        storage_options: Mapping[str, Any] | None = None,
     ) -> None:
         super().__init__(name)
         max_seconds = seconds_if_duration(self, "max_seconds", max_seconds)
-        self.path = local_path(self, path)
+        url = url_in(path)
+        self.path = whole = local_path(self, path) if url is None else Path(str(Url(url)))
         if partition_by is None:
             warn_of_braces(self, self.path)
         else:
@@ -94,7 +103,12 @@ class FileSink(DestinationSink, TakesColumns):
         self.max_bytes = max_bytes
         self.max_seconds = max_seconds
         check_mode_and_limits(self, mode, max_bytes=max_bytes, max_seconds=max_seconds)
-        check_folder(self, self.path)
+        if url is not None:
+            self._use_object_store(url, len(whole.parts) - len(self.path.parent.parts), storage_options)
+        elif storage_options:
+            raise GraphError(f"{self!r}: storage_options= is for a URL such as s3://bucket/sales, not for {self.path}")
+        else:
+            check_folder(self, self.path)
         self._whole = self.path
         """The path as the user gave it. `on_shard` adds the shard to `path`, but not to this."""
         self._drawn_in = folder_for(self.path)
@@ -102,9 +116,27 @@ class FileSink(DestinationSink, TakesColumns):
         self._shard: int | None = None
         """The shard in the name of this copy's files; None if the sink runs in one place."""
 
+    def _use_object_store(self, url: str, depth: int, options: Mapping[str, Any] | None) -> None:
+        """Keep the folder of the URL that `path` lies in, which is `depth` levels up."""
+        from streamweave_lab.connectors.files.objects import ObjectFolder, keep_secret
+
+        if len(self.path.parts) <= 2:  # a scheme and a bucket
+            raise GraphError(f"{self!r} needs a name inside the bucket, as in {Url(url.rstrip('/'))}/sales")
+        try:
+            self._objects = ObjectFolder(url.rstrip("/").rsplit("/", depth)[0], options)
+        except (GraphError, ValueError) as error:
+            raise GraphError(f"{self!r}: {error}") from None
+        keep_secret(self, self._objects.options)
+        self._stages_files = True
+
     def __streamweave_facts__(self) -> Facts:
         names = self._partitioning.names if self._partitioning else ()
-        return Facts(reads=tuple(Read(col(name)) for name in names), file=self.path)
+        reads = tuple(Read(col(name)) for name in names)
+        return (
+            Facts(reads=reads, variables=self._objects.variables)
+            if self._objects
+            else Facts(reads=reads, file=self.path)
+        )
 
     def advanced(self, frontier: float) -> None:
         """Finish the files of the partitions that event time has passed."""
@@ -119,7 +151,7 @@ class FileSink(DestinationSink, TakesColumns):
         identity = self._partitioning.identity if self._partitioning else None
         for saved in states_of_writers(state):
             mark = saved["layout"] if isinstance(saved.get("layout"), dict) else saved
-            if mark.get("partitions") != identity:
+            if mark.get("partitions") != identity or ("staged" in mark) != self._stages_files:
                 raise StateError(
                     f"{self!r} was begun with another partition_by= or path; resume with the former ones, or give the "
                     f"sink a new name and path"
@@ -143,6 +175,8 @@ class FileSink(DestinationSink, TakesColumns):
 
     def in_the_way(self) -> str:
         """Return why a run that is not resumed cannot write here, or "" if it can."""
+        if self._stages_files:  # only a run asks the store
+            return ""
         if self.mode == "replace partitions":
             return self._other_partitions()
         if self.mode != "new":
@@ -169,6 +203,9 @@ class FileSink(DestinationSink, TakesColumns):
 
     def _give_up_gone_rows(self, state: Mapping[str, Any]) -> None:
         """Prepare the files for going on from `state`, although rows are gone."""
+        if self._stages_files:
+            super()._give_up_gone_rows(state)
+            return
         destination: Any = self.destination()
         with explain_errors(self._full_path(), "written"):
             destination.give_up_gone_rows(state)
@@ -176,7 +213,7 @@ class FileSink(DestinationSink, TakesColumns):
     def _take_columns(self, columns: Any, times: Any) -> None:
         """Have the destination's `rows_of_columns` encode a batch. Raises: NeedsRows."""
         batch = Batch(columns, times)
-        self._driver.take(as_rows(batch) if len(columns) < _FEWEST_IN_COLUMNS else batch)
+        self._driver.take(as_rows(batch) if len(columns) < FEWEST_IN_COLUMNS else batch)
 
     def _as_it_was_on(self, shard: int | None) -> Self:
         """Return a copy of this sink with the path that it has on `shard`, or in one place if `shard` is None."""
@@ -210,6 +247,9 @@ class FileSink(DestinationSink, TakesColumns):
 
     def _check_before_replacing(self) -> None:
         """Raise FileExistsError if `mode` would refuse the output. This is asked before a running graph is replaced."""
+        if self._stages_files:
+            cast(Any, self.destination()).check_before_replacing()
+            return
         self._check_mode()
         if not self._has_spools:
             return
@@ -225,7 +265,7 @@ class FileSink(DestinationSink, TakesColumns):
 
         A *writer* is the name under which this sink writes in one run. This one is from a former run.
         """
-        if not self._has_spools:
+        if not self._has_spools or self._stages_files:
             return False
         counts = Counts(self._full_path()).read()  # how much each current writer has written, by name
         # Such a start has put its own writer in the place of the former one, and has written nothing.
@@ -248,8 +288,11 @@ class FileSink(DestinationSink, TakesColumns):
         """Return the sink's files. Their form includes the partitions."""
         identity = self._partitioning.identity if self._partitioning else []
         whole = self._as_it_was_on(None)
-        real = os.path.realpath(whole._full_path())
-        return {"given": [str(whole.path)], "real": [real], "form": " ".join([self.kind, *identity])}
+        given = whole._real_place() if self._objects else str(whole.path)
+        return {"given": [given], "real": [whole._real_place()], "form": " ".join([self.kind, *identity])}
+
+    def _real_place(self) -> str:
+        return f"{self._objects}/{self._whole.name}" if self._objects else os.path.realpath(self._full_path())
 
     def _adds_rows(self) -> bool:
         """Return whether a run that is not resumed adds its rows to those of an earlier one."""
@@ -261,6 +304,9 @@ class FileSink(DestinationSink, TakesColumns):
         return self.mode in ("append", "replace partitions") and not is_owed
 
     def _check_mode(self) -> None:
+        folder = self._full_path() if self._partitioning else self._full_path().parent
+        if (lake := local_table_around(folder)) is not None:
+            raise StateError(f"{self!r}: {lake.refusal_to_write(self.path, self.name)}")
         if problem := self.in_the_way():
             raise FileExistsError(f"{self!r}: {problem}")
 
@@ -269,15 +315,15 @@ class FileSink(DestinationSink, TakesColumns):
 
     def _conflicts_with(self, nodes: Sequence[Node]) -> Iterator[str]:
         """Yield a message if another of the graph's `nodes` writes this file, or reads one that this sink replaces."""
-        path = os.path.realpath(self._full_path())
-        sinks = [node for node in nodes if isinstance(node, FileSink) and os.path.realpath(node._full_path()) == path]
+        path = self._real_place()
+        sinks = [node for node in nodes if isinstance(node, FileSink) and node._real_place() == path]
         if len(sinks) > 1 and sinks[0] is self:  # only the first of them reports it
             yield (
                 f"{self!r} and {sinks[1]!r} would both write {self.path}; give each its own path, or draw several "
                 f"edges to one sink"
             )
         sources = [node for node in nodes if isinstance(node, FileSource | RecordSource)]
-        if not self._replaces_old_rows() or not sources:
+        if not self._replaces_old_rows() or not sources or self._stages_files:
             return
         replaced = {file.resolve() for file in self._old_files()}
         for source in sources:

@@ -172,12 +172,15 @@ class Table:
         self._has_news = False
         shapes = [*self.old, *self._shapes_of_shards(), *self._written]
         if self.is_resumed or self._differences(shapes):  # look closely: old files may be replaced by now
-            shapes = [*self._shapes_in(self._files() if self._keeps_files else self._proven_files()), *self._written]
+            shapes = [*self._present_shapes(), *self._written]
         if differences := self._differences(shapes):
             self._told.update(differences)
             columns = "; ".join(f"the column {name!r} is {' or '.join(kinds)}" for name, kinds in differences.items())
             text = f"the files {self.place} differ, so a plain read may fail or be wrong: {columns}"
             self._sink.tell("sink.files_differ", f"{text}. {self._format.advice}", "warning")
+
+    def _present_shapes(self) -> list[Shape]:
+        return self._shapes_in(self._files() if self._keeps_files else self._proven_files())
 
     def _differences(self, shapes: list[Shape]) -> dict[str, list[str]]:
         """Return the types of each column that has several, unless the user has been told of that."""

@@ -76,13 +76,15 @@ class JSONLinesFile(FileSink):
     **Partitions.** With `partition_by`, each value of these fields has its own files, as for `ParquetFile`. The rows
     keep these fields. Such a file appears only when it is whole.
 
+    **Object stores** and `storage_options` are as for `ParquetFile`. A file there appears only when it is whole.
+
     **On shards** the lines are a part of the checkpoint, and are written right after its commit. If the items come
     from several shards, each has a file of its own, such as `rows.shard-3.jsonl`; `rows*.jsonl` has each line once.
     With `max_bytes` or `max_seconds`, a file has its number from the start, and is complete when the next one exists.
     If you move a file after its worker died while writing, some lines may be both in it and in the next.
 
     Raises: FileNotFoundError if the folder does not exist; GraphError for another mode, a limit that is not more than
-    0, a URL, or the name of a compressed file. The run fails with FileExistsError if `mode` is "new" and the file is
+    0, or the name of a compressed file. The run fails with FileExistsError if `mode` is "new" and the file is
     not empty, and with StateError if another sink or process is writing to it.
     """
 
@@ -99,8 +101,9 @@ class JSONLinesFile(FileSink):
         max_seconds: Duration | None = None,
         allow_nan: bool = True,
         partition_by: str | Sequence[str] | None = None,
+        storage_options: Mapping[str, Any] | None = None,
     ) -> None:
-        super().__init__(name, path, mode, max_bytes, max_seconds, partition_by)
+        super().__init__(name, path, mode, max_bytes, max_seconds, partition_by, storage_options)
         self._has_spools = partition_by is not None
         self.allow_nan = allow_nan
         if self.path.suffix.lower() in COMPRESSED:
@@ -108,8 +111,12 @@ class JSONLinesFile(FileSink):
 
     def destination(self) -> Destination:
         """Return the files of one run. Nothing is opened yet."""
+        limits = Limits(self.max_bytes, None, self.max_seconds)
+        if self._stages_files:
+            from streamweave_lab.connectors.files.write.staged.object_files import staged_files
+
+            return staged_files(self, LinesFormat(self), limits)
         if self._partitioning is not None:
-            limits = Limits(self.max_bytes, None, self.max_seconds)
             return PartitionDestination(self, PartitionSpools(self, self._partitioning, LinesFormat(self), limits))
         return LinesDestination(self)
 

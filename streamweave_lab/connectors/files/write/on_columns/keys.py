@@ -10,14 +10,13 @@ import numpy as np
 from streamweave_lab.columns.arrays import is_plain
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.vector import Array, distinct_of, numbers_of
-from streamweave_lab.connectors.files.write.partitioned.keys import Keys
-from streamweave_lab.connectors.files.write.partitioned.open_parts import ByKey
+from streamweave_lab.connectors.files.write.partitioned.open_parts import ByKey, KeyMaker
 from streamweave_lab.connectors.files.write.spooled.joined_rows import JoinedRows
 from streamweave_lab.connectors.files.write.spooled.spools import RowFormat
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
 
 
-def keyed_rows(columns: Columns, naming: Keys, row_format: RowFormat) -> JoinedRows[ByKey]:
+def keyed_rows(columns: Columns, naming: KeyMaker, row_format: RowFormat) -> JoinedRows[ByKey]:
     """Return the key and the bytes of each row. Raises: NeedsRows."""
     keys, codes = _keys_of(columns, naming)
     rows = row_format.rows_of_columns(columns)
@@ -30,7 +29,7 @@ def keyed_rows(columns: Columns, naming: Keys, row_format: RowFormat) -> JoinedR
     return JoinedRows(by_key, len(rows), lambda: list(zip(map(keys.__getitem__, codes.tolist()), rows, strict=True)))
 
 
-def time_spans(by_key: ByKey, times: Any) -> list[tuple[str, float, float]]:
+def spans_by_key(by_key: ByKey, times: Any) -> list[tuple[str, float, float]]:
     """Return each key with the least and the greatest of its rows' `times`, a list or `Times`."""
     indexes = [own for own, _ in by_key.values()]
     seconds = np.asarray(getattr(times, "seconds", times), np.float64)[np.concatenate(indexes)]
@@ -39,7 +38,7 @@ def time_spans(by_key: ByKey, times: Any) -> list[tuple[str, float, float]]:
     return list(zip(by_key, firsts.tolist(), lasts.tolist(), strict=True))
 
 
-def _keys_of(columns: Columns, naming: Keys) -> tuple[list[str], Array]:
+def _keys_of(columns: Columns, naming: KeyMaker) -> tuple[list[str], Array]:
     """Return the distinct keys, and for each row the index of its own. Each is made from the values of one row."""
     names = naming.names
     groups = np.zeros(len(columns), np.int64)
@@ -47,7 +46,7 @@ def _keys_of(columns: Columns, naming: Keys) -> tuple[list[str], Array]:
         if not is_plain(array.type):
             raise AllNeedRows(f"{name!r} has the type {array.type}")
         if array.null_count < len(array):
-            coded = array.dictionary_encode(null_encoding="encode")
+            coded = naming.coarsened(name, array).dictionary_encode(null_encoding="encode")
             _, groups = distinct_of(groups * len(coded.dictionary) + numbers_of(coded.indices, np.int32))
     examples = np.full(groups.max() + 1, len(groups))
     np.minimum.at(examples, groups, np.arange(len(groups)))

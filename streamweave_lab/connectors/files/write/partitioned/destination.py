@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import partial
-from operator import itemgetter
 from typing import Any
 
 from streamweave_lab.connector_base.destination import Pending, Written
@@ -22,17 +21,15 @@ from streamweave_lab.connectors.files.write.partitioned.open_parts import (
     Piece,
     Row,
     parts_in,
-    rows_by_key,
+    time_spans,
     with_bytes,
 )
 from streamweave_lab.connectors.files.write.partitioned.spools import PartitionSpools
 from streamweave_lab.connectors.files.write.piece_writer import PieceWriter
 from streamweave_lab.connectors.files.write.spooled.destination import SpoolWriter
 from streamweave_lab.connectors.files.write.spooled.inspection import Expected, Inspection
-from streamweave_lab.connectors.files.write.spooled.joined_rows import JoinedRows
 from streamweave_lab.connectors.files.write.spooled.spools import Part
 from streamweave_lab.graph.fields.fields import field_reader
-from streamweave_lab.grouping import grouped
 from streamweave_lab.state.file_errors import explain_errors
 
 _MANY_PARTS = 10_000
@@ -67,7 +64,7 @@ class PartitionDestination(SpoolWriter):
     def _rows_taken(self, rows: Sequence[Row], times: Any) -> None:
         """Note the event times of new rows, if they have any."""
         if times:
-            self.parts.periods.note(_time_spans(rows, times))
+            self.parts.periods.note(time_spans(rows, times))
         if len(self.parts.by_key) > _MANY_PARTS and not self._has_warned:
             self._has_warned = True
             text = (
@@ -153,13 +150,3 @@ class PartitionDestination(SpoolWriter):
         self._write_at(piece_writer, step, spool, piece.offset, data)
         if piece.is_last:
             self.spools.publish(pending.writer, piece.number, pending.layout["schema"], partial(piece_writer.has, step))
-
-
-def _time_spans(rows: Sequence[Row], times: Any) -> list[tuple[str, float, float]]:
-    """Return each key with the earliest and the latest event time of its rows."""
-    if isinstance(rows, JoinedRows):
-        from streamweave_lab.connectors.files.write.on_columns.keys import time_spans
-
-        return time_spans(rows_by_key(rows), times)
-    times_by_key = grouped(zip(map(itemgetter(0), rows), times, strict=True))
-    return [(key, float(min(own)), float(max(own))) for key, own in times_by_key.items()]

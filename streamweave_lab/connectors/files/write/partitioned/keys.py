@@ -15,7 +15,7 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from functools import cached_property, lru_cache, partial
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote
 
 from streamweave_lab.connectors.files.partitions import EMPTY, MISSING, text_in_folder
@@ -55,6 +55,10 @@ class Keys:
     def key_of(self, *values: object) -> str:
         """Return the key for the values of the fields. Raises: ValueError if they make no path."""
         return self._key_of_plain(*map(plain_value, self.names, values))
+
+    def coarsened(self, name: str, array: Any) -> Any:
+        """Return a column as it is, because each value has a partition of its own."""
+        return array
 
     def _text_of(self, name: str, value: object) -> str:
         text = usual_text(value)

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice, takewhile
 from math import inf
-from typing import Any, NamedTuple
+from operator import itemgetter
+from typing import Any, NamedTuple, Protocol
 
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning
 from streamweave_lab.connectors.files.write.partitioned.periods import Periods
@@ -26,6 +27,19 @@ MAX_OPEN = 100_000
 """With more open parts, the oldest are finished."""
 
 
+class KeyMaker(Protocol):
+    """Finds the partition of a row."""
+
+    names: tuple[str, ...]
+    """The fields that decide it."""
+
+    def key_of(self, *values: object) -> str:
+        """Return the key for the values of these fields. Raises: ValueError if they cannot be a partition."""
+
+    def coarsened(self, name: str, array: Any) -> Any:
+        """Return a column whose equal values have the same key, with as few distinct ones as is quick to find."""
+
+
 class Piece(NamedTuple):
     """The next `rows` rows of a key, which go to the byte `offset` of the spool `number`."""
 
@@ -40,7 +54,7 @@ class Piece(NamedTuple):
 class OpenParts:
     """The unfinished files of one writer."""
 
-    def __init__(self, partitioning: Partitioning, limits: Limits) -> None:
+    def __init__(self, partitioning: Partitioning | None, limits: Limits) -> None:
         self._partitioning = partitioning
         self._limits = limits
         self.by_key: dict[str, Part] = {}
@@ -52,7 +66,7 @@ class OpenParts:
     def state(self) -> dict[str, Any]:
         """Return plain data for a checkpoint."""
         return {
-            "partitions": self._partitioning.identity,
+            "partitions": self._partitioning and self._partitioning.identity,
             "open": [(key, *vars(part).values()) for key, part in self.by_key.items()],
             "next": self.next_number,
             "periods": self.periods.state(),
@@ -132,3 +146,13 @@ def with_bytes(pieces: Iterable[Piece], rows: Iterable[Row]) -> Iterator[tuple[P
     remaining = {key: iter(own_rows) for key, own_rows in grouped(rows).items()}
     for piece in pieces:
         yield piece, b"".join(islice(remaining.get(piece.key, ()), piece.rows))
+
+
+def time_spans(rows: Sequence[Row], times: Any) -> list[tuple[str, float, float]]:
+    """Return each key with the earliest and the latest event time of its rows."""
+    if isinstance(rows, JoinedRows):
+        from streamweave_lab.connectors.files.write.on_columns.keys import spans_by_key
+
+        return spans_by_key(rows_by_key(rows), times)
+    times_by_key = grouped(zip(map(itemgetter(0), rows), times, strict=True))
+    return [(key, float(min(own)), float(max(own))) for key, own in times_by_key.items()]

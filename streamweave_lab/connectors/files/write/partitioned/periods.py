@@ -47,7 +47,7 @@ class _Period:
 class Periods:
     """The periods that have rows in unfinished files. `saved` is an earlier result of `state`."""
 
-    def __init__(self, partitioning: Partitioning, saved: Any = ((), 0.0, -inf)) -> None:
+    def __init__(self, partitioning: Partitioning | None, saved: Any = ((), 0.0, -inf)) -> None:
         periods, reach, passed = saved
         self._partitioning = partitioning
         self._by_start: dict[float, _Period] = {start: _Period(*fields) for start, *fields in periods}

@@ -87,7 +87,7 @@ class ArrowFormat:
         if self._left_out:
             fields = {name: value for name, value in row_fields(item).items() if name not in self._left_out}
         if self.schema:
-            self._to_cells = self._to_cells or self._converter(_columns(self.schema))
+            self._to_cells = self._to_cells or self._converter(columns_of(self.schema))
             try:
                 return _packed(self._to_cells(fields), self.schema)
             except UnknownTypeError:  # the item has the first value for a type that is still `null`
@@ -100,14 +100,14 @@ class ArrowFormat:
         to_cells = self._converter(columns)
         row = _packed(to_cells(fields), self.schema)  # first, so that a refused item does not change the schema
         self._to_cells = to_cells
-        self.schema = columns.serialize().to_pybytes(), self._given_text, *_first_width(self.schema)
+        self.schema = columns.serialize().to_pybytes(), self._given_text, *first_width(self.schema)
         return row
 
     def rows_of_columns(self, columns: Any) -> MutableSequence[bytes]:
         """Return what `row` would for each row, and learn the same types. Raises: NeedsRows."""
         from streamweave_lab.connectors.files.write.on_columns.packed import learned, packed_rows
 
-        if _first_width(self.schema):
+        if first_width(self.schema):
             raise AllNeedRows("a resume has added columns to its schema")
         names = [name for name in columns.names if name not in self._left_out]
         arrays = dict(zip(names, columns.table(names).columns, strict=True))
@@ -118,7 +118,7 @@ class ArrowFormat:
             raise AllNeedRows("the file has no column for one of its fields")
         schema = pa.schema([learned(field, arrays.get(field.name)) for field in known], known.metadata)
         rows = packed_rows(arrays, schema, len(columns))
-        if not self.schema or schema != _columns(self.schema):
+        if not self.schema or schema != columns_of(self.schema):
             self._to_cells = None
             self.schema = schema.serialize().to_pybytes(), self._given_text
         return rows
@@ -128,13 +128,13 @@ class ArrowFormat:
         self.table.is_resumed = True
         if self._agrees_with(schema):
             return schema
-        saved = _columns(schema)
+        saved = columns_of(schema)
         added = {field.name: field for field in self._given}
         fields = [_common_field(field, added.pop(field.name, None)) for field in saved]
         if not added or any(field is None for field in fields) or not all(each.nullable for each in added.values()):
             return None
         columns = pa.schema([*fields, *added.values()], self._given.metadata)
-        return columns.serialize().to_pybytes(), self._given_text, *(_first_width(schema) or [len(saved)])
+        return columns.serialize().to_pybytes(), self._given_text, *(first_width(schema) or [len(saved)])
 
     def conflict(self) -> tuple[str, Any] | None:
         """Return a column whose given type has nothing in common with its types in old files, and one of those."""
@@ -146,7 +146,7 @@ class ArrowFormat:
 
     def schema_with(self, shape: Shape) -> Any:
         """Return the `schema`, with the types that it lacks taken from a shape."""
-        return self._columns_with(shape).serialize().to_pybytes(), self._given_text, *_first_width(self.schema)
+        return self._columns_with(shape).serialize().to_pybytes(), self._given_text, *first_width(self.schema)
 
     def shape_in(self, file: IO[bytes]) -> Shape:
         """Return the types of a file's columns; none if the file is not of this format."""
@@ -156,7 +156,7 @@ class ArrowFormat:
 
     def shape_of(self, schema: Any) -> Shape:
         """Return the types of the columns in a saved schema."""
-        return {field.name: field.type for field in _columns(schema)}
+        return {field.name: field.type for field in columns_of(schema)}
 
     def stored_shape(self, columns: Any) -> Shape:
         """Return the types that a reader finds for these columns. Parquet stores some as others."""
@@ -169,7 +169,7 @@ class ArrowFormat:
 
     def _columns_with(self, shape: Shape) -> Any:
         """Return the columns so far. `shape` tells what the run has not learned yet."""
-        return filled(_columns(self.schema), shape) if self.schema else pa.schema(shape)
+        return filled(columns_of(self.schema), shape) if self.schema else pa.schema(shape)
 
     @cached_property
     def _old_types(self) -> Shape:
@@ -193,7 +193,7 @@ class ArrowFormat:
     def _agrees_with(self, schema: Any) -> bool:
         """Return whether the user gave no schema, or the one of a checkpoint."""
         given_then = schema[1]
-        if self._given_text in ("", str(pa.struct(_columns(schema)))):  # none is given, or just the saved columns
+        if self._given_text in ("", str(pa.struct(columns_of(schema)))):  # none is given, or just the saved columns
             return True
         # Otherwise it must be what the user gave then. Earlier releases saved `null` for some columns that are maps.
         pattern = re.escape(given_then).replace("null", "(?:null|map<.+>)")
@@ -201,13 +201,13 @@ class ArrowFormat:
 
     def write(self, spool: IO[bytes], file: IO[bytes], schema: Any) -> None:
         """Write a whole file, with columns that fit the table's other files as far as possible."""
-        own = columns = _columns(schema)
-        read = partial(_batches_in, spool, own, are_trimmed=bool(_first_width(schema)))
+        own = columns = columns_of(schema)
+        read = partial(batches_in, spool, own, are_trimmed=bool(first_width(schema)))
         if others := self.table.others(schema) if schema else self.table.shapes_of_files():
             columns = self._fitted(own, others)
         try:
-            self._write_batches(read() if columns == own else map(partial(_cast, columns), read()), file, columns)
-        except _InexactError:
+            self._write_batches(read() if columns == own else map(partial(cast_batch, columns), read()), file, columns)
+        except InexactError:
             columns = own
             spool.seek(0)
             file.seek(0)
@@ -239,7 +239,7 @@ class ArrowFormat:
 
     def read_back(self, file: IO[bytes], schema: Any) -> Iterator[bytes]:
         """Yield the rows of a file as its spool had them."""
-        columns = _columns(schema)
+        columns = columns_of(schema)
         to_cells = record_converter(columns)
         for batch in self._batches(file):
             rows = batch.to_pylist()
@@ -309,12 +309,12 @@ class ParquetFormat(ArrowFormat):
             yield from reader.iter_batches(_BATCH_ROWS, [group], use_threads=False)
 
 
-class _InexactError(Exception):
+class InexactError(Exception):
     """A wider type would change a value, as a float does with a whole number of 17 digits."""
 
 
-def _cast(columns: Any, batch: Any) -> Any:
-    """Return a batch with these columns. Those that it lacks are empty. Raises: _InexactError."""
+def cast_batch(columns: Any, batch: Any) -> Any:
+    """Return a batch with these columns. Those that it lacks are empty. Raises: InexactError."""
     arrays = dict(zip(batch.schema.names, batch.columns, strict=True))
     try:
         cast = [
@@ -322,7 +322,7 @@ def _cast(columns: Any, batch: Any) -> Any:
             for name, kind in zip(columns.names, columns.types, strict=True)
         ]
     except (pa.ArrowInvalid, pa.ArrowNotImplementedError):
-        raise _InexactError from None
+        raise InexactError from None
     return pa.record_batch(cast, schema=columns)
 
 
@@ -337,12 +337,12 @@ def _may_repeat(column: Any) -> bool:
     return True
 
 
-def _columns(schema: Any) -> Any:
+def columns_of(schema: Any) -> Any:
     """Return the `pyarrow.Schema` in a saved schema; an empty one for None."""
     return pa.ipc.read_schema(pa.py_buffer(schema[0])) if schema else pa.schema([])
 
 
-def _first_width(schema: Any) -> tuple[int, ...]:
+def first_width(schema: Any) -> tuple[int, ...]:
     """Return the third entry of a saved schema as a tuple, which is empty unless columns were added."""
     return tuple(schema[2:]) if schema else ()
 
@@ -356,14 +356,14 @@ def _common_field(saved: Any, given: Any | None) -> Any | None:
 
 
 def _packed(cells: list[Any], schema: Any) -> bytes:
-    if cells[-1] is None and _first_width(schema):
+    if cells[-1] is None and first_width(schema):
         while len(cells) > schema[2] and cells[-1] is None:
             cells.pop()
     data = msgpack.encode(cells)
     return len(data).to_bytes(_LENGTH_BYTES) + data
 
 
-def _batches_in(spool: IO[bytes], columns: Any, *, are_trimmed: bool) -> Iterator[Any]:
+def batches_in(spool: IO[bytes], columns: Any, *, are_trimmed: bool) -> Iterator[Any]:
     """Yield the rows of a spool as record batches. If they `are_trimmed`, they may lack their last cells."""
     decode = msgpack.Decoder(ext_hook=from_extension).decode
     for data, bounds in _blocks_in(spool):

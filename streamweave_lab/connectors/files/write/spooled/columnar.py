@@ -7,7 +7,7 @@ the object that encodes them, whose class is imported late because it needs pyar
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar
 
 from streamweave_lab.connector_base.output_paths import Mode, check_suffix
@@ -37,8 +37,9 @@ class _ColumnarFile(TableFile):
         max_bytes: int | None = None,
         max_seconds: Duration | None = None,
         partition_by: str | Sequence[str] | None = None,
+        storage_options: Mapping[str, Any] | None = None,
     ) -> None:
-        super().__init__(name, path, mode, max_bytes, max_rows, max_seconds, partition_by)
+        super().__init__(name, path, mode, max_bytes, max_rows, max_seconds, partition_by, storage_options)
         self.schema = schema
         self.compression = compression
         # Refuse every suffix of a compression, such as .gz.
@@ -86,8 +87,16 @@ class ParquetFile(_ColumnarFile):
     An earlier failure or stop keeps them. "replace partitions" does that for each partition that gets rows, and keeps
     the others. Other files with similar names stay.
 
+    **Object stores.** `path` may be a URL such as "s3://bucket/sales", which needs the extra `s3`. A name without a
+    suffix is a folder. Credentials come from the environment, a profile or a role, or from `storage_options`, in the
+    spelling of s3fs or of Polars. Other schemes get those options as fsspec has them. A file appears after the
+    checkpoint that follows its last row, and a suspend finishes all files. Its name has a time, a tag of its writer, a
+    number and its count of rows: `part-20240301T120000-3fa9c2d1e0ab-000007-1200.parquet`. Only a sink without limits
+    that runs in one place uses the name that you gave, for its first file. Keep the hidden `.commits` folder next to
+    the output. Unfinished files wait in `TMPDIR`, and with a store also in that hidden folder.
+
     Raises: MissingExtraError without the extra `tables`; FileNotFoundError if the folder does not exist; GraphError for
-    a URL or a setting that cannot work.
+    a setting that cannot work.
     """
 
     _usual_suffix = ".parquet"

@@ -16,7 +16,7 @@ import os
 import re
 import sys
 from codecs import getincrementaldecoder, getincrementalencoder, lookup
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from datetime import datetime
 from functools import partial
@@ -73,7 +73,9 @@ class CSVFile(TableFile):
     An earlier failure or stop keeps them. "replace partitions" does that for each partition that gets rows, and keeps
     the others. Other files with similar names stay.
 
-    Raises: FileNotFoundError if the folder does not exist; GraphError for a URL or a setting that cannot work.
+    **Object stores** and `storage_options` are as for `ParquetFile`.
+
+    Raises: FileNotFoundError if the folder does not exist; GraphError for a setting that cannot work.
     """
 
     _usual_suffix = ".csv"
@@ -93,8 +95,9 @@ class CSVFile(TableFile):
         max_bytes: int | None = None,
         max_seconds: Duration | None = None,
         partition_by: str | Sequence[str] | None = None,
+        storage_options: Mapping[str, Any] | None = None,
     ) -> None:
-        super().__init__(name, path, mode, max_bytes, max_rows, max_seconds, partition_by)
+        super().__init__(name, path, mode, max_bytes, max_rows, max_seconds, partition_by, storage_options)
         check_suffix(self, self.path, (".gz", ".bz2", ".xz", ".zst"), "use .gz, .bz2, .xz or .zst")
         if delimiter is None:
             delimiter = "\t" if ".tsv" in map(str.lower, self.path.suffixes) else ","

@@ -8,7 +8,7 @@ copies of the graph. The engine calls the private methods, which override those 
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -42,8 +42,9 @@ class TableFile(FileSink):
         max_rows: int | None,
         max_seconds: Duration | None,
         partition_by: str | Sequence[str] | None = None,
+        storage_options: Mapping[str, Any] | None = None,
     ) -> None:
-        super().__init__(name, path, mode, max_bytes, max_seconds, partition_by)
+        super().__init__(name, path, mode, max_bytes, max_seconds, partition_by, storage_options)
         self.max_rows = max_rows
         check_mode_and_limits(self, mode, max_rows=max_rows)
         is_no_file = self.path.exists() and not self.path.is_file()
@@ -53,6 +54,10 @@ class TableFile(FileSink):
     def destination(self) -> Destination:
         """Return the files of one run. Nothing is opened yet."""
         limits = Limits(self.max_bytes, self.max_rows, self.max_seconds)
+        if self._stages_files:
+            from streamweave_lab.connectors.files.write.staged.object_files import staged_files
+
+            return staged_files(self, self._format(), limits)
         if self._partitioning is not None:
             return PartitionDestination(self, PartitionSpools(self, self._partitioning, self._format(), limits))
         return SpoolDestination(self, Spools(self, self._format(), limits))
