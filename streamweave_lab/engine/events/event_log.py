@@ -134,6 +134,8 @@ _ONCE_PER_MESSAGE = LOSS_WARNINGS | {
     "sink.files_differ",
     "sink.empty_partition",
     "sink.split_partition",
+    "sink.unknown_type",
+    "sink.uploads_left",
 }
 """Events that every shard adds with the same message. Only the first is kept."""
 _ONCE_PER_FAILOVER = {"store.went_back", "source.going_back", "sink.going_back"}

@@ -36,6 +36,8 @@ _PRINTED_FOR_ANY_RUN = frozenset(
         "sink.rows_kept",
         "sink.rows_lost",
         "sink.split_partition",
+        "sink.unknown_type",
+        "sink.uploads_left",
         "source.used_before",
     )
 )
