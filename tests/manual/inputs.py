@@ -6,6 +6,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pandas as pd
+import polars as pl
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
@@ -27,6 +28,8 @@ def plant_bad_item(source, names):
     elif isinstance(source, c.JSONArray):
         path = names["path"]
         path.write_text(path.read_text().replace("[", f'["{BAD}", '))
+    elif isinstance(source, c.Delta):  # a table's rows all fit its columns, so this one is merely new
+        pl.DataFrame({"id": [-1]}).write_delta(source.path, mode="append", delta_write_options={"schema_mode": "merge"})
     elif isinstance(source, c.CSV | c.JSONLines):
         path = min(each for each in Path().rglob("*") if each.suffix in (".csv", ".jsonl"))
         *lines, last = path.read_text().splitlines()
@@ -61,6 +64,10 @@ def output_of(node):
         return [json.loads(line) for line in node.path.read_text().splitlines()]
     if isinstance(node, c.ParquetFile):
         return pd.read_parquet(node.path).to_dict("records")
+    if isinstance(node, c.DeltaTable):
+        return sorted(pl.read_delta(node.path).rows())
+    if isinstance(node, c.IcebergTable):
+        return sorted(node._catalog.connected().load_table(node.table).scan().to_arrow().to_pylist(), key=repr)
     if isinstance(node, c.SQLiteTable):
         return _rows(node.path, node.table)
     if type(node).__name__ == "LedgerSink":

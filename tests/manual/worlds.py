@@ -124,6 +124,11 @@ class ModelService(World):
         self.callback(lambda: self.names["client"].close())
 
 
+class Catalog(World):
+    def prepare(self):
+        self.callback(lambda: self.names["catalog"].close())
+
+
 class Live(World):
     """The surroundings of a source that never ends by itself. The test gives it its input."""
 
@@ -251,6 +256,17 @@ class Followed(Server):
         return self.shop("SELECT * FROM totals ORDER BY shop")
 
 
+class Mirrored(Followed):
+    """A local folder stands for the bucket."""
+
+    def prepare(self):
+        super().prepare()
+        self.replacements["s3://bucket/orders"] = "orders"
+
+    def output_of(self, node):
+        return output_of(node)
+
+
 class Polled(Server):
     bad = BAD
 
@@ -297,6 +313,8 @@ WORLDS = {
     "explore/changing-tables.md:5": Followed,
     "explore/connectors/feeding.md:1": Queues,
     "explore/connectors/kafka.md:1": Kafka,
+    "explore/connectors/lakes.md:3": Catalog,
+    "explore/connectors/lakes.md:5": Mirrored,
     "explore/connectors/mqtt.md:1": MQTT,
     "explore/connectors/redis.md:1": Redis,
     "explore/connectors/streams.md:1": Feed,
