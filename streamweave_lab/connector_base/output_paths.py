@@ -21,7 +21,14 @@ _URL = re.compile(r"((?:\w+::)*[A-Za-z][\w+.-]+):/")
 def url_in(path: str | os.PathLike[str]) -> str | None:
     """Return the URL that `path` is, also if `Path` has dropped a slash of it; None for a local path."""
     text = os.fspath(path)
-    return (found := _URL.match(text)) and f"{found[1]}://{re.sub('/+', '/', text[found.end() :]).lstrip('/')}"
+    if text.startswith("file://") or not (found := _URL.match(text)):
+        return None
+    return f"{found[1]}://{re.sub('/+', '/', text[found.end() :].removeprefix('/'))}"
+
+
+def shown_path(path: Path) -> str:
+    """Return the path of a sink for a message. If it stands for a URL, it gets its second slash back."""
+    return url_in(path) or str(path)
 
 
 def local_path(node: object, path: str | os.PathLike[str]) -> Path:
@@ -37,7 +44,7 @@ def local_path(node: object, path: str | os.PathLike[str]) -> Path:
 def check_suffix(node: object, path: Path, known: Collection[str], remedy: str) -> None:
     """Raise GraphError with the advice `remedy` if the suffix names a compression that is not one of `known`."""
     if path.suffix.lower() in COMPRESSED.difference(known):
-        raise GraphError(f"{node!r}: {path} must not end in {path.suffix}; {remedy}")
+        raise GraphError(f"{node!r}: {shown_path(path)} must not end in {path.suffix}; {remedy}")
 
 
 def check_mode_and_limits(node: object, mode: str, **limits: float | None) -> None:

@@ -341,7 +341,7 @@ def _node_problems(node: Node, *, anew: bool) -> Iterator[str]:
         for file in node.files:
             yield from _read_problems(file)
     elif written := facts_of(node).file:
-        is_folder = getattr(node, "_partitioning", None) is not None
+        is_folder = getattr(node, "_writes_folder", False)
         unusable = tuple(_folder_write_problems(written.parent) if is_folder else writable(written))
         yield from unusable
         if anew and not unusable:

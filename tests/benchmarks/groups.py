@@ -42,6 +42,7 @@ MODULES = (
     "rules",
     "postgres_table",
     "changing_tables",
+    "lakes",
     "redis_streams",
     "kafka",
     "kafka_window",

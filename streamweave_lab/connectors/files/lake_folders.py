@@ -76,7 +76,8 @@ def remote_table_around(system: Any, top: str, folders: Collection[str]) -> Lake
     def names_in(folder: str) -> Iterable[str]:
         if has_many and folder.startswith(f"{top}/"):
             return tree[folder]
-        return map(posixpath.basename, system.ls(folder, detail=False))
+        # For a folder that does not exist, `ls` of s3fs would list all of its parent.
+        return map(posixpath.basename, system.ls(folder, detail=False) if system.isdir(folder) else ())
 
     return _first_table(folders, names_in)
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, MutableSequence, Sequence
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 import deltalake
@@ -17,7 +18,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from streamweave_lab.connector_base.row_fields import row_fields
+from streamweave_lab.connectors.files.write.staged.saved import Claim
 from streamweave_lab.connectors.files.write.staged.target import Change
+from streamweave_lab.connectors.lakes.declared_types import as_text, column_type, needs_text
 from streamweave_lab.connectors.lakes.delta_target import DataFile, DeltaTarget, delta_lacks, only_if_newest
 from streamweave_lab.connectors.lakes.lake_format import LakeFormat
 from streamweave_lab.errors import StateError
@@ -36,18 +39,26 @@ _DELETIONS = pa.array(["delete", "move"])
 class MergeFormat(LakeFormat):
     """Stages rows with the columns `key`; or the changes of a `feed`, unless that is None."""
 
-    def __init__(self, given: Any, key: Sequence[str], feed: ChangeFeed | None) -> None:
-        super().__init__(given, delta_lacks)
+    def __init__(self, given: Any, key: Sequence[str], partition_by: Sequence[str], feed: ChangeFeed | None) -> None:
+        super().__init__(given, delta_lacks, partition_by)
         self.key = key
         self.partition_names: Sequence[str] = ()
         self._feed = feed
         self._required: list[str] = []
+        self._as_text: dict[str, str] = {}
         self._names: dict[str, None] = {}
 
     def start_from(self, existing: Any) -> None:
         """Use the columns of the table. A deletion has only a key, so all may be empty here."""
         self._required = [field.name for field in existing if not field.nullable]
         super().start_from(pa.schema([field.with_nullable(True) for field in existing]))
+
+    def declare(self, types: Mapping[str, str]) -> None:
+        """Use the types that the source of the changes declares, for the columns that have none yet."""
+        if not self._given_text:
+            new = [(name, column_type(kind)) for name, kind in types.items() if name not in self._existing.names]
+            self._existing = pa.schema([*self._existing, *new])
+        self._as_text = {name: kind for name, kind in types.items() if needs_text(kind)}
 
     def rows_of_columns(self, columns: Any) -> MutableSequence[bytes]:
         """Return what `row` would for each row. Raises: NeedsRows."""
@@ -103,6 +114,7 @@ class MergeFormat(LakeFormat):
 
     def _staged(self, fields: Mapping[str, Any], change: str | None) -> bytes:
         row = {**fields, CHANGE: change}
+        row.update({name: as_text(kind, row[name]) for name, kind in self._as_text.items() if name in row})
         if self.schema and not self._names.keys() >= row.keys():
             self._names_with([CHANGE] if self._given_text else row)
         return super().row(row)
@@ -127,12 +139,40 @@ class DeltaMerge(DeltaTarget):
         super().__init__(sink)
         self.identity = ["merged", *sink.key]
 
+    def prepare(self, claim: Claim | None) -> None:
+        """Take the table's columns, and those that the source of the changes declares. Raises: StateError."""
+        super().prepare(claim)
+        if (feed := self.sink._incoming_changes.get("in")) is not None:
+            self.format.declare(feed.ask_types())
+
     def choose_keys(self) -> None:
         """Set no `keys`, because all rows must stay in one order. The first call may wait for a source's server."""
         feed = self.sink._incoming_changes.get("in")
         self.format.partition_names = self.partition_names()
         if feed is not None and feed.ask_key is not None:
             self.format.key = self.sink._key_for(feed.key_fields(), StateError)
+
+    def published(self, writer: str) -> int:
+        """Return how many rows a writer has published, with the deletions that came before there was a table."""
+        return max(super().published(writer), self.notes.count(writer, "done"))
+
+    def _with_needed_types(self, columns: Any) -> Any:
+        is_only_keys = {CHANGE, *self.format.key, *self.sink.partition_by}.issuperset(columns.names)
+        return columns if is_only_keys else super()._with_needed_types(columns)  # a deletion tells no types
+
+    def apply(self, change: Change) -> bool:
+        """Merge. Mere deletions create no table, because they do not show its columns."""
+        if self.table is None and change.added and self.sink._incoming_changes:
+            marks = self._rows(change, pa.schema([]))[CHANGE]
+            if set(marks.unique().to_pylist()) <= {"delete", "clear"}:
+                self.notes.set_count(change.run, change.writer, "done", change.rows)
+                return True
+        return super().apply(change)
+
+    def _rows(self, change: Change, columns: Any) -> Any:
+        wanted = pa.schema([*(field.with_nullable(True) for field in columns), (CHANGE, pa.string())])
+        spools = (self.format.batches(spool, change.schema, wanted, self) for _, spool in change.added)
+        return pa.Table.from_batches(chain.from_iterable(spools), wanted)
 
     def known_columns(self, schema: Any) -> Any:
         """Return the columns that the table can have."""
@@ -145,11 +185,7 @@ class DeltaMerge(DeltaTarget):
     def write(self, change: Change, counters: Mapping[str, int], removed: list[DataFile], columns: Any) -> bool:
         """Merge the rows of a change. Return False if another commit has come first."""
         self.choose_keys()
-        wanted = pa.schema([*(field.with_nullable(True) for field in columns), (CHANGE, pa.string())])
-        batches = (
-            each for _, spool in change.added for each in self.format.batches(spool, change.schema, wanted, self)
-        )
-        rows = pa.Table.from_batches(batches, wanted)
+        rows = self._rows(change, columns)
         cleared = pc.indices_nonzero(pc.equal(rows[CHANGE], "clear")) if len(rows) else []
         starts_empty = len(cleared) > 0 or len(counters) > 1
         if len(cleared):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connector_base.row_fields import checked_names
@@ -45,6 +46,9 @@ class DeltaTable(LakeSink, TakesChanges):
     `Postgres`, the sink takes its key from the changes, deletes rows too, and adds columns as they come. The key must
     then be that of the changes. A merge rewrites each file that has one of its keys, and runs on one shard.
 
+    **From PostgreSQL,** columns get their declared types. JSON, `time` and `interval` become text, and `numeric` has 20
+    digits before the point and 18 after it. A value beyond that, "infinity" and an array of arrays leave by `error`.
+
     `mode` says what a run that is not resumed does with the table's rows: "new" refuses them, "append" keeps them, and
     "replace" removes all of them, and their columns, in its first commit. By default it appends, with the warning
     `sink.old_rows` if an earlier run has written there.
@@ -57,6 +61,7 @@ class DeltaTable(LakeSink, TakesChanges):
     """
 
     _takes_partial_changes = True
+    _writes_folder = True
 
     def __init__(
         self,
@@ -77,7 +82,7 @@ class DeltaTable(LakeSink, TakesChanges):
             self.key = () if key is None else checked_names(key_columns(key))
         except (GraphError, ValueError, TypeError) as error:
             raise GraphError(f"{self!r}: check its path and key=: {error}") from None
-        self.path = str(self._place) if not self._place.folder.is_local else os.fspath(path)
+        self.path = str(self._place) if not self._place.folder.is_local else os.fspath(path).removeprefix("file://")
         keep_secret(self, self._place.folder.options)
         self.spread = "together" if self.key else "anywhere"
         self._check_schema()
@@ -85,10 +90,15 @@ class DeltaTable(LakeSink, TakesChanges):
     def __streamweave_facts__(self) -> Facts:
         return Facts(
             reads=tuple(Read(col(name)) for name in self.partition_by),
+            file=Path(self.path).expanduser() if self._place.folder.is_local else None,
             replaces_by=self.key,
             by_arrival=bool(self.key) and not self._incoming_changes,
             variables=self._place.folder.variables,
         )
+
+    def in_the_way(self) -> str:
+        """Return "", because only a run opens the table to see whether `mode` refuses its rows."""
+        return ""
 
     def _for_changes(self) -> Node:
         feed = self._incoming_changes["in"]
@@ -116,14 +126,18 @@ class DeltaTable(LakeSink, TakesChanges):
         from streamweave_lab.connectors.lakes.delta_target import delta_lacks
         from streamweave_lab.connectors.lakes.lake_format import LakeFormat
 
-        feed = self._incoming_changes.get("in")
-        return MergeFormat(self.schema, self.key, feed) if self._merges else LakeFormat(self.schema, delta_lacks)
+        if self._merges:
+            return MergeFormat(self.schema, self.key, self.partition_by, self._incoming_changes.get("in"))
+        return LakeFormat(self.schema, delta_lacks, self.partition_by)
 
     def _target(self) -> LakeTarget[Any]:
         from streamweave_lab.connectors.lakes.delta_merge import DeltaMerge
         from streamweave_lab.connectors.lakes.delta_target import DeltaTarget
 
         return DeltaMerge(self) if self._merges else DeltaTarget(self)
+
+    def _place_of_rows(self) -> dict[str, Any]:
+        return super()._place_of_rows() | {"given": [self.path]}
 
     def _table_name(self) -> str:
         return str(self._place)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Mapping, Sequence
+from functools import partial
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Self
 
@@ -87,9 +89,10 @@ class IcebergTable(LakeSink):
 
         from streamweave_lab.connectors.lakes.lake_format import LakeFormat
 
-        return LakeFormat(
-            self.schema, lambda kind: pa.types.is_duration(kind) or (pa.types.is_time(kind) and kind.unit != "us")
-        )
+        def lacks(kind: Any) -> bool:
+            return bool(pa.types.is_duration(kind) or (pa.types.is_time(kind) and kind.unit != "us"))
+
+        return LakeFormat(self.schema, lacks, self.partition_by)
 
     def _target(self) -> LakeTarget[Any]:
         from streamweave_lab.connectors.lakes.iceberg_target import IcebergTarget
@@ -136,5 +139,10 @@ class CatalogSettings:
         from pyiceberg.catalog import load_catalog
 
         if self._connected is None:
-            self._connected = (self._kind or load_catalog)(self.name, **plain_options(self.properties))
+            connect = partial(self._kind or load_catalog, self.name, **plain_options(self.properties))
+            try:
+                self._connected = connect()
+            except Exception:  # of two workers that open a new SQL catalog at once, one fails to create its tables
+                self._connected = connect()
+            weakref.finalize(self, self._connected.close)
         return self._connected  # type: ignore[no-any-return]  # it is a Catalog

@@ -5,7 +5,7 @@ The columns are those of the table, if it exists, and the further ones of `schem
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, MutableSequence
+from collections.abc import Callable, Collection, Iterator, MutableSequence, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -31,7 +31,8 @@ _REMEDY = "convert the value, or give a new table a wider type with schema="
 class LakeFormat(ParquetFormat):
     """`given` is the sink's `schema=`. `lacks` says whether tables of this kind lack a type."""
 
-    def __init__(self, given: Any, lacks: Callable[[Any], bool]) -> None:
+    def __init__(self, given: Any, lacks: Callable[[Any], bool], partition_by: Sequence[str]) -> None:
+        self._partition_by = partition_by if given is None else ()
         self._lacks = lacks
         self._existing = pa.schema([])
         super().__init__(given, "zstd")
@@ -92,7 +93,8 @@ class LakeFormat(ParquetFormat):
                 return pa.timestamp("us", field.type.tz and "UTC")
             return pa.int64() if pa.types.is_unsigned_integer(field.type) else field.type
 
-        return pa.schema([_with_leaves(field, stored) for field in columns], columns.metadata)
+        lacking = [(name, pa.null()) for name in self._partition_by if name not in columns.names]
+        return pa.schema([*(_with_leaves(field, stored) for field in columns), *lacking], columns.metadata)
 
     def batches(self, spool: Path, schema: Any, wanted: Any, table: object) -> Iterator[Any]:
         """Yield the rows of a spool with the columns `wanted`. Raises: StateError if that would change a value."""

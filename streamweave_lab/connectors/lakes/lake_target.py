@@ -8,7 +8,7 @@ repeat nor a worker that was thought dead can add a row twice.
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 import pyarrow as pa
 import pyarrow.parquet as pq
 
+from streamweave_lab.connector_base.row_fields import row_fields
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning
 from streamweave_lab.connectors.files.write.spooled.arrow_format import columns_of
 from streamweave_lab.connectors.files.write.staged.saved import Claim, PublishedFile, StagedFile, published_as, tag_of
@@ -75,6 +76,10 @@ class LakeTarget(Target, Generic[Entry]):
     def waiting_since(self) -> float:
         """Since when the store or the library has not answered; infinity if nothing is under way."""
         return min(super().waiting_since, self.calls.waiting_since)
+
+    def reader_of(self, name: str) -> Callable[[Any], object]:
+        """Return a function that reads a field as its column gets it. So NaN stays apart from None."""
+        return lambda item: row_fields(item).get(name)
 
     # --- What a subclass defines. All but `create` need a table. ---
 
@@ -199,7 +204,7 @@ class LakeTarget(Target, Generic[Entry]):
         return self.format.schema
 
     def _with_needed_types(self, columns: Any) -> Any:
-        return with_text_for_unknown(columns, [*self.sink.partition_by, *self.sink.key])
+        return with_text_for_unknown(columns, self.sink.partition_by)
 
     def _warn_of_unknown(self, names: Sequence[str], fate: str) -> None:
         if names := [name for name in names if name not in self._told]:

@@ -42,16 +42,25 @@ class ChangeFeed(NamedTuple):
 
     steps: tuple[ChangeStep, ...] = ()
     """For a receiver: the nodes that the changes have come through, the earliest first."""
+    ask_types: Callable[[], Mapping[str, str]] = dict
+    """Returns PostgreSQL's names for the types of fields, as far as a server declares them. It may block, and raise."""
 
     def key_fields(self) -> KeyFields:
         """Return the key's fields, however they are known."""
         return self.ask_key() if self.ask_key else self.key
 
     def with_key(self, convert: Callable[[tuple[str, ...]], KeyFields]) -> ChangeFeed:
-        """Return these changes behind a node that may rename or lose the key's fields."""
+        """Return these changes behind a node that may rename or lose fields. `convert` returns their new names."""
+        feed = self._replace(ask_types=partial(_renamed, self.ask_types, convert))
         if self.ask_key:
-            return self._replace(ask_key=partial(_converted, self.ask_key, convert))
-        return self if self.key is None else self._replace(key=convert(self.key))
+            return feed._replace(ask_key=partial(_converted, self.ask_key, convert))
+        return feed if self.key is None else feed._replace(key=convert(self.key))
+
+
+def _renamed(
+    ask_types: Callable[[], Mapping[str, str]], convert: Callable[[tuple[str, ...]], KeyFields]
+) -> dict[str, str]:
+    return {new[0]: kind for name, kind in ask_types().items() if (new := convert((name,)))}
 
 
 def _converted(ask_key: Callable[[], KeyFields], convert: Callable[[tuple[str, ...]], KeyFields]) -> KeyFields:

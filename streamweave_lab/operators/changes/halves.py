@@ -57,7 +57,7 @@ class AppliesToHalves(Node, TakesChanges):
             return facts
         if facts.passes_fields:
             return facts._replace(changes=feed.with_key(partial(_names_after, tuple(facts.adds), facts.picks)))
-        return facts._replace(changes=feed._replace(key=None, ask_key=None))
+        return facts._replace(changes=feed._replace(key=None, ask_key=None, ask_types=dict))
 
     def _take_changes(self, batch: Batch) -> None:
         """Send what becomes of each change. If one half fails, reject the change, and send what the other gives."""

@@ -15,7 +15,11 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.cluster import dask
+from tests.connectors.lakes.outputs import DeltaOutput, IcebergOutput, Objects
 from tests.slips.operating import WorkerInThisProcess
+from tests.systems.servers.seaweed import s3
+
+__all__ = ["s3"]
 
 pytestmark = pytest.mark.filterwarnings("ignore::RuntimeWarning")
 
@@ -69,12 +73,35 @@ postgres plain       shards  exact  exact  counted  counted  refused  refused  r
 postgres keyed       memory  exact  exact  counted  counted  exact    refused  refused  -      -
 postgres keyed       store   exact  exact  counted  counted  exact    refused  refused  exact  exact
 postgres keyed       shards  exact  exact  counted  counted  exact    refused  refused  exact  exact
+delta plain          memory  exact  exact  exact    exact    counted  refused  refused  -      -
+delta plain          store   exact  exact  exact    counted  exact    refused  refused  exact  kept
+delta plain          shards  exact  exact  exact    counted  exact    refused  refused  exact  kept
+delta keyed          memory  exact  exact  exact    exact    counted  refused  refused  -      -
+delta keyed          store   exact  exact  exact    counted  exact    refused  refused  exact  exact
+delta keyed          shards  exact  exact  exact    counted  exact    refused  refused  exact  exact
+iceberg partitioned  memory  exact  exact  exact    exact    counted  refused  refused  -      -
+iceberg partitioned  store   exact  exact  exact    counted  exact    refused  refused  exact  kept
+iceberg partitioned  shards  exact  exact  exact    counted  exact    refused  refused  exact  kept
+s3-csv single        memory  exact  exact  exact    exact    exact    refused  exact    -      -
+s3-csv single        store   exact  exact  exact    counted  refused  refused  exact    exact  kept
+s3-csv single        shards  exact  exact  exact    warned   refused  refused  exact    exact  kept
+s3-parquet partitioned memory  exact  exact  exact    exact    exact    refused  refused  -      -
+s3-parquet partitioned store   exact  exact  exact    warned   refused  refused  refused  exact  kept
+s3-parquet partitioned shards  exact  exact  exact    warned   refused  refused  refused  exact  kept
+s3-jsonl rolling     memory  exact  exact  exact    exact    exact    exact    exact    -      -
+s3-jsonl rolling     store   exact  exact  counted  warned   refused  exact    exact    exact  kept
+s3-jsonl rolling     shards  exact  exact  counted  warned   refused  exact    exact    exact  kept
+s3-arrow rolling     memory  exact  exact  exact    exact    exact    refused  refused  -      -
+s3-arrow rolling     store   exact  exact  counted  warned   refused  refused  refused  exact  kept
+s3-arrow rolling     shards  exact  exact  counted  warned   refused  refused  refused  exact  kept
 """
 """A "counted" or "kept" cell is refused first, and ends so with allow_changed=True. "warned" is for finished files that
-were taken away as an uploader does. Suspended shards have no finished file yet, so clearing those takes nothing."""
+were taken away as an uploader does. Suspended shards have no finished file yet, so clearing those takes nothing.
+Lake tables and object stores have nothing yet of a run that has failed in memory, and a checkpoint has its few last
+rows itself."""
 OUTCOMES = {"counted": "refused, then counted", "kept": "refused, then exact"}
 COLUMNS, *ROWS = (line.split() for line in TABLE.strip().splitlines())
-QUICK = ("jsonl single store", "csv rolling memory", "sqlite plain store")
+QUICK = ("jsonl single store", "csv rolling memory", "sqlite plain store", "delta plain store")
 
 ITEMS = [{"id": n, "day": "ab"[n % 2], "price": 10 + n} for n in range(12)]
 
@@ -161,21 +188,27 @@ def arguments_for(output):
     }
 
 
-def output_of(sink, url=None):
+def output_of(sink, server=None):
     kind, form = sink.split()
-    return Files(kind, form) if kind in Files.KINDS else Table(url, form)
+    if kind in ("delta", "iceberg"):
+        return {"delta": DeltaOutput, "iceberg": IcebergOutput}[kind](form)
+    if kind.startswith("s3-"):
+        return Objects(kind.removeprefix("s3-"), form, server)
+    return Files(kind, form) if kind in Files.KINDS else Table(server, form)
 
 
 def case(kind, form, place, *outcomes):
     name = f"{kind} {form} {place}"
     expected = {column: OUTCOMES.get(cell, cell) for column, cell in zip(COLUMNS, outcomes, strict=True) if cell != "-"}
-    return pytest.param(kind, form, place, expected, id=name, marks=() if name in QUICK else pytest.mark.long)
+    marks = [pytest.mark.long] * (name not in QUICK) + [pytest.mark.systems] * kind.startswith("s3-")
+    return pytest.param(kind, form, place, expected, id=name, marks=marks)
 
 
 @pytest.mark.parametrize(("kind", "form", "place", "expected"), [case(*row) for row in ROWS])
 def test_each_cell_ends_as_the_table_says(request, monkeypatch, tmp_path, kind, form, place, expected):
     monkeypatch.setattr(dask, "OwnWorkers", WorkerInThisProcess)
-    output = output_of(f"{kind} {form}", request.getfixturevalue("postgres") if kind == "postgres" else None)
+    server = {"postgres": "postgres", "s3": "s3"}.get(kind.partition("-")[0])
+    output = output_of(f"{kind} {form}", server and request.getfixturevalue(server))
     (folder := tmp_path / "plain").mkdir()
     sw.Graph("plain", sw.Replay("items", ITEMS) >> output.make(folder)).run_to_end()
     assert sorted(output.read(folder), key=itemgetter("id")) == ITEMS  # the check takes such a run for the truth

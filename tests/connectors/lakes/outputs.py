@@ -146,7 +146,8 @@ class IcebergOutput(_Output):
 
     def read_by_polars(self, folder):
         scan = pl.scan_iceberg(self.table(folder), storage_options=self.s3 and self.s3.delta_options)
-        return without_empty(scan.collect().to_dicts())
+        with warnings.catch_warnings(action="ignore", category=pl.exceptions.PerformanceWarning):
+            return without_empty(scan.collect().to_dicts())
 
     def files(self, folder):
         return [task.file.file_path for task in self.table(folder).scan().plan_files()]

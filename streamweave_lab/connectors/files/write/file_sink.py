@@ -23,7 +23,7 @@ from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.driver.handover import states_of_writers
 from streamweave_lab.connector_base.lineage import TakenBack
-from streamweave_lab.connector_base.output_paths import Mode, check_mode_and_limits, local_path, url_in
+from streamweave_lab.connector_base.output_paths import Mode, check_mode_and_limits, shown_path, url_in
 from streamweave_lab.connectors.files.lake_folders import local_table_around
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.records.source import RecordSource
@@ -92,11 +92,14 @@ class FileSink(DestinationSink, TakesColumns):
         super().__init__(name)
         max_seconds = seconds_if_duration(self, "max_seconds", max_seconds)
         url = url_in(path)
-        self.path = whole = local_path(self, path) if url is None else Path(str(Url(url)))
+        self.path = whole = (
+            Path(os.fspath(path).removeprefix("file://")).expanduser() if url is None else Path(str(Url(url)))
+        )
         if partition_by is None:
             warn_of_braces(self, self.path)
         else:
             self._partitioning = Partitioning(self, self.path, partition_by, self._usual_suffix)
+            self._writes_folder = True
             self.partition_by = self._partitioning.names
             self.path = self._partitioning.anchor
         self.mode = mode
@@ -319,8 +322,8 @@ class FileSink(DestinationSink, TakesColumns):
         sinks = [node for node in nodes if isinstance(node, FileSink) and node._real_place() == path]
         if len(sinks) > 1 and sinks[0] is self:  # only the first of them reports it
             yield (
-                f"{self!r} and {sinks[1]!r} would both write {self.path}; give each its own path, or draw several "
-                f"edges to one sink"
+                f"{self!r} and {sinks[1]!r} would both write {shown_path(self.path)}; give each its own path, or draw "
+                f"several edges to one sink"
             )
         sources = [node for node in nodes if isinstance(node, FileSource | RecordSource)]
         if not self._replaces_old_rows() or not sources or self._stages_files:

@@ -21,7 +21,7 @@ from msgspec import Struct
 from streamweave_lab.connector_base.destination import Destination
 from streamweave_lab.connector_base.driver.at_once import tell_of_later_rows
 from streamweave_lab.connector_base.json_values import to_json_line
-from streamweave_lab.connector_base.output_paths import COMPRESSED, Mode
+from streamweave_lab.connector_base.output_paths import COMPRESSED, Mode, shown_path
 from streamweave_lab.connector_base.undoable import Undoable
 from streamweave_lab.connectors.files.write.file_names import files_by_shard, number_of
 from streamweave_lab.connectors.files.write.file_sink import FileSink
@@ -107,7 +107,9 @@ class JSONLinesFile(FileSink):
         self._has_spools = partition_by is not None
         self.allow_nan = allow_nan
         if self.path.suffix.lower() in COMPRESSED:
-            raise GraphError(f"{self!r} writes plain text, so {self.path} must not end in {self.path.suffix}")
+            raise GraphError(
+                f"{self!r} writes plain text, so {shown_path(self.path)} must not end in {self.path.suffix}"
+            )
 
     def destination(self) -> Destination:
         """Return the files of one run. Nothing is opened yet."""

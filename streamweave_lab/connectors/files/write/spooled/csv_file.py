@@ -26,7 +26,7 @@ from types import SimpleNamespace
 from typing import IO, Any
 
 from streamweave_lab.connector_base.json_values import to_json_line, to_jsonable
-from streamweave_lab.connector_base.output_paths import Mode, check_suffix
+from streamweave_lab.connector_base.output_paths import Mode, check_suffix, shown_path
 from streamweave_lab.connector_base.row_fields import check_no_others, checked_names, names_in, row_fields
 from streamweave_lab.connectors.files.write.formulas import escaped, has_formula
 from streamweave_lab.connectors.files.write.spooled.spools import BLOCK, RowFormat
@@ -324,8 +324,8 @@ class _CSVFormat:
     def _warn_of_formula(self) -> None:
         self._seeks_formulas = False
         text = (
-            f"{self._sink.path} gets text that a spreadsheet would run as a formula; pass escape_formulas=True to keep "
-            f"it text there, or escape_formulas=False if no spreadsheet opens this file"
+            f"{shown_path(self._sink.path)} gets text that a spreadsheet would run as a formula; pass "
+            f"escape_formulas=True to keep it text there, or escape_formulas=False if no spreadsheet opens this file"
         )
         self._sink.tell("sink.formula", text, "warning")
 

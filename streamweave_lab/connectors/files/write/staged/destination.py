@@ -24,7 +24,6 @@ from streamweave_lab.connectors.files.write.staged.saved import FORMAT, VERSION,
 from streamweave_lab.connectors.files.write.staged.stage import Stage
 from streamweave_lab.connectors.files.write.staged.target import Target
 from streamweave_lab.errors import StateError
-from streamweave_lab.graph.fields.fields import field_reader
 
 MAX_RELEASED_BYTES = 512 * 2**20
 MAX_RELEASED_FILES = 1_000
@@ -77,7 +76,7 @@ class StagedDestination:
         """Return an item as a spool keeps it; with partitions, after its key."""
         if (keys := self.target.keys) is None:
             return self.target.format.row(item)
-        self._readers = self._readers or [*map(field_reader, keys.names)]
+        self._readers = self._readers or [*map(self.target.reader_of, keys.names)]
         return keys.key_of(*[read(item) for read in self._readers]), self.target.format.row(item)
 
     def rows_of_columns(self, columns: Any) -> Sequence[Any]:

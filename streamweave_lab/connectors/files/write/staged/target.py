@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from math import inf
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -14,6 +14,7 @@ from streamweave_lab.connectors.files.write.partitioned.paths import Partitionin
 from streamweave_lab.connectors.files.write.spooled.spools import Limits, RowFormat
 from streamweave_lab.connectors.files.write.staged.notes import Notes
 from streamweave_lab.connectors.files.write.staged.saved import Claim, PublishedFile, StagedFile
+from streamweave_lab.graph.fields.fields import field_reader
 
 
 class Change(NamedTuple):
@@ -31,7 +32,7 @@ class Change(NamedTuple):
 
 
 class Target(ABC):
-    """A place for files. Making one opens nothing. Its methods may wait, except `settled` and `empty_files`.
+    """A place for files. Making one opens nothing. Its methods may wait, except `settled` and `reader_of`.
 
     Each step of the publisher begins with `look`. The other methods answer from what that has found.
     """
@@ -54,6 +55,10 @@ class Target(ABC):
     def look(self) -> None:
         """Read the present state. This changes nothing."""
         self.notes = Notes(self.folder, self.hidden)
+
+    def reader_of(self, name: str) -> Callable[[Any], object]:
+        """Return a function that reads a field of `keys` from an item."""
+        return field_reader(name)
 
     def chunks_of(self, writer: str) -> str:
         """Return the name under which a writer's chunks are."""

@@ -133,7 +133,9 @@ class Postgres(MessageSource[Any, PostgresServer]):
         if not self.follow:
             return facts
         return facts._replace(
-            changes=ChangeFeed(self.name, self.key, None if self.key else self._ask_key, is_whole=False),
+            changes=ChangeFeed(
+                self.name, self.key, None if self.key else self._ask_key, is_whole=False, ask_types=self._ask_types
+            ),
             remedy_for_gap=_COPY_AGAIN if self.on_gap == "fail" else "",
             counters={
                 "retained_log_bytes": lambda: self._retained,
@@ -179,6 +181,17 @@ class Postgres(MessageSource[Any, PostgresServer]):
             raise ServerError(f"{self!r} cannot follow a table without a primary key: {statement}")
         self._learned.key = tuple(table.shape.key)
         return self._learned.key
+
+    def _ask_types(self) -> dict[str, str]:
+        """Return the type of each column, such as "int4" or "array text"; nothing if the server is not known here."""
+        from streamweave_lab.connectors.sql.postgres.reading import catalog, connection
+
+        if (server := self._server_now or self._learned.server) is None:
+            return {}
+        with connection.explaining_errors(server), closing(connection.connect(server)) as db:
+            table = catalog.describe(db, server, self.table, publication="")
+            names = list(table.shape.columns)
+            return dict(zip(names, table.types(db, names), strict=True))
 
     # --- In a run ---
 
