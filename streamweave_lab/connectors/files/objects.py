@@ -9,8 +9,10 @@ from __future__ import annotations
 import os
 import re
 import shutil
+from base64 import b64encode
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from hashlib import file_digest, md5
 from math import inf
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -48,6 +50,7 @@ _SECRET_NAME = re.compile(r"(?i)key|secret|token|pass|credential|connection_stri
 _PART_BYTES = 8 * 2**20
 """S3 wants at least 5 MiB for each part of an upload."""
 _MOST_PARTS = 10_000
+_OBJECT_MARKERS = {"NextContinuationToken": "ContinuationToken"}
 _PASSING_CODES = (
     *("RequestTimeout", "IncompleteBody", "BadDigest", "InternalError"),
     *("ConditionalRequestConflict", "OperationAborted", "NoSuchUpload"),
@@ -230,7 +233,7 @@ class ObjectFolder:
             root = self.path_of("") + "/"
             start = self.path_of(folder) + "/" + beginning
             if self.is_s3:
-                pages = self._pages("list_objects_v2", start, NextContinuationToken="ContinuationToken")
+                pages = self._pages("list_objects_v2", start, _OBJECT_MARKERS)
                 bucket = root.partition("/")[0]
                 found = {f"{bucket}/{each['Key']}": each for page in pages for each in page.get("Contents", ())}
             else:
@@ -252,12 +255,22 @@ class ObjectFolder:
         folder, _, beginning = name.rpartition("/")  # a listing, because the errors of HEAD have no code
         return self.versions(folder, beginning).get(name)
 
-    def _pages(self, request: str, start: str, **markers: str) -> Iterator[dict[str, Any]]:
+    def names_in(self, path: str) -> list[str]:
+        """Return the names of the files in any folder of `system`; none if it is missing or may not be listed."""
+        with self.asking() as system, suppress(PermissionError, FileNotFoundError):
+            if not self.is_s3:
+                return [each.rpartition("/")[2] for each in system.ls(path, detail=False)]
+            # For a missing folder, `ls` of s3fs would list all of its parent.
+            pages = self._pages("list_objects_v2", f"{path}/", _OBJECT_MARKERS, Delimiter="/")
+            return [each["Key"].rpartition("/")[2] for page in pages for each in page.get("Contents", ())]
+        return []
+
+    def _pages(self, request: str, start: str, markers: Mapping[str, str], **more: str) -> Iterator[dict[str, Any]]:
         """Yield S3's pages for a prefix. `markers` maps fields of an answer to those of the next request."""
         bucket, _, prefix = start.partition("/")
         following: dict[str, str] = {}
         while True:
-            page = self.system.call_s3(request, Bucket=bucket, Prefix=prefix, **following)
+            page = self.system.call_s3(request, Bucket=bucket, Prefix=prefix, **more, **following)
             self.waiting_since = SYSTEM_CLOCK.now()
             yield page
             if not page.get("IsTruncated"):
@@ -273,7 +286,9 @@ class ObjectFolder:
             elif self.is_s3:
                 part = max(_PART_BYTES, file.stat().st_size // _MOST_PARTS + 1)
                 mode = "overwrite" if overwrites else "create"
-                system.put_file(str(file), path, self._progress(), chunksize=part, max_concurrency=2, mode=mode)
+                # Without a digest, SeaweedFS makes an empty object if the line breaks before the content.
+                check = {"ContentMD5": _md5_of(file)} if file.stat().st_size < 2 * part else {}  # else it has parts
+                system.put_file(str(file), path, self._progress(), part, max_concurrency=2, mode=mode, **check)
             elif system.exists(path) and not overwrites:
                 raise FileExistsError(name)
             else:
@@ -307,7 +322,7 @@ class ObjectFolder:
             return []
         markers = {"NextKeyMarker": "KeyMarker", "NextUploadIdMarker": "UploadIdMarker"}
         with self.asking():
-            pages = [*self._pages("list_multipart_uploads", self.path_of(folder) + "/", **markers)]
+            pages = [*self._pages("list_multipart_uploads", self.path_of(folder) + "/", markers)]
         root = (self.path_of("") + "/").partition("/")[2]
         found = (each for page in pages for each in page.get("Uploads", ()))
         return [Upload(each["Key"].removeprefix(root), each["UploadId"]) for each in found]
@@ -354,6 +369,11 @@ def s3fs_options(given: Mapping[str, Any]) -> dict[str, Any]:
         options["client_kwargs"] = {"region_name": region, **options.get("client_kwargs", {})}
     options["config_kwargs"] = {"retries": {"total_max_attempts": 1}, **options.get("config_kwargs", {})}
     return options | {"use_listings_cache": False}
+
+
+def _md5_of(file: Path) -> str:
+    with file.open("rb") as content:
+        return b64encode(file_digest(content, lambda: md5(usedforsecurity=False)).digest()).decode()
 
 
 def _version(details: Mapping[str, Any]) -> str:

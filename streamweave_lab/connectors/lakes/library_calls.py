@@ -5,6 +5,7 @@ The errors of these libraries have no codes. So after a failure the store itself
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from math import inf
 from typing import Any, TypeVar
@@ -19,6 +20,11 @@ T = TypeVar("T")
 _ATTEMPTS = 5
 _RECENT_SECONDS = 300.0
 """After so many failures in this time while a remote store answers, an error counts as lasting."""
+_BROKEN_LINE = re.compile(r"AWS Error NETWORK_CONNECTION|error sending request|request or response body error")
+"""How pyarrow and deltalake say that a request got no answer. The store may answer again before it is asked."""
+_REFUSED_LOGIN = re.compile(r"AWS Error (ACCESS_DENIED|INVALID_ACCESS_KEY_ID|SIGNATURE_DOES_NOT_MATCH)")
+_NEXT_CAUSE = re.compile(r"\s*\n\s*(?:\x1b\[\d+m)?↳(?:\x1b\[0m)?")
+"""deltalake breaks its errors at each colon, so that the first line says nothing."""
 
 
 class LibraryCalls:
@@ -41,8 +47,9 @@ class LibraryCalls:
         except StreamweaveError:
             raise
         except Exception as error:
-            problem = masked(error, [self._options, folder and folder.options])
-            is_away = may_pass(error) or isinstance(error, self._passing)
+            text = _NEXT_CAUSE.sub(":", str(error)) or type(error).__name__
+            problem = masked(Exception(text), [self._options, folder and folder.options])
+            is_away = may_pass(error) or isinstance(error, self._passing) or bool(_BROKEN_LINE.search(text))
         else:
             self._has_answered = True
             return result
@@ -54,6 +61,7 @@ class LibraryCalls:
         now = SYSTEM_CLOCK.now()
         self._failures = [each for each in self._failures if each > now - _RECENT_SECONDS] + [now] * (not is_away)
         if not is_away and not (is_remote and len(self._failures) < _ATTEMPTS):
-            raise ServerError(f"{self._table} cannot be used: {problem}")
+            remedy = "; check the credentials for its files" if _REFUSED_LOGIN.search(problem) else ""
+            raise ServerError(f"{self._table} cannot be used: {problem}{remedy}")
         away = AwayError(f"{self._table} cannot be used now: {problem}", backoff=not is_away)
         raise away from (None if self._has_answered or is_remote else NeverAnsweredError(str(away)))

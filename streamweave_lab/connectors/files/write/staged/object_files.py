@@ -13,7 +13,7 @@ from contextlib import suppress
 from copy import copy
 from functools import cached_property
 from hashlib import file_digest, sha256
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, cast
 
@@ -76,6 +76,8 @@ class ObjectFiles(Target):
         self._replaced: Collection[str] = ()
         self._replaced_keys: set[str] = set()
         self._uploaded: set[str] = set()
+        self._claimed_here: set[tuple[str, str]] = set()
+        """The writers and plain names for which this object has begun an upload."""
         if row_format.table._sink is not None:
             row_format.table = _ObjectTable(sink, row_format, self)
 
@@ -101,22 +103,28 @@ class ObjectFiles(Target):
         tags = set(map(tag_of, writers))
         found = []
         for name in names:
-            # A copy in a folder such as "archive" is the user's.
-            is_in_place = self._pattern.fullmatch(without_mark(name)) or all(
-                "=" in each for each in name.split("/")[1:-1]
-            )
-            if (file := published_as(name)) and file.tag in tags and is_in_place:
+            if (file := published_as(name)) and file.tag in tags and self._is_in_place(without_mark(name)):
                 found.append(file)
             elif note := self._proof(name, writers):
                 number, rows, *_ = note.value.split("-")
                 found.append(PublishedFile(name, tag_of(note.writer), int(number), int(rows)))
         return found
 
+    def _is_in_place(self, plain: str) -> bool:
+        """Return whether this path can give a name, with any partitions and format. A copy elsewhere is the user's."""
+        outline = _outline(plain)
+        is_alike = outline == f"{self._name}/part" or _pattern_of(_outline(self._template)).fullmatch(outline)
+        return bool(is_alike or self._pattern.fullmatch(plain))
+
     def _claims(self, name: str) -> list[WriterNote]:
         return [note for note in self.notes.all if note.kind == "plain" and f"-{_digest(name)}-" in note.value]
 
     def has_claimed(self, writer: str, name: str) -> bool:
-        """Return whether a writer has noted that it writes a file under this plain name."""
+        """Return whether an upload under this plain name is the writer's. After it is done, one is somebody else's."""
+        is_unfinished = self.notes.count(writer, "begun") > self.published(writer)
+        return (is_unfinished or (writer, name) in self._claimed_here) and self._has_note(writer, name)
+
+    def _has_note(self, writer: str, name: str) -> bool:
         return any(note.writer == writer for note in self._claims(name))
 
     def _proof(self, name: str, writers: Collection[str]) -> WriterNote | None:
@@ -139,7 +147,7 @@ class ObjectFiles(Target):
     def why_gone(self, writer: str, rows: int, last: StagedFile) -> str:
         """Return why the sink's only file is gone, or "". Other files may have been taken, so those cause a warning."""
         plain = self._plain_name(last.key)
-        if self._is_one_file and self.has_claimed(writer, plain) and self.folder.version_of(plain) is None:
+        if self._is_one_file and self._has_note(writer, plain) and self.folder.version_of(plain) is None:
             return f"{self} was deleted"
         if not any(map(self.folder.version_of, (last.name(plain, writer), plain))):
             text = f"finished files of {self} are missing; if no reader has taken them, their rows are lost"
@@ -183,13 +191,8 @@ class ObjectFiles(Target):
 
     def _lake_around(self) -> LakeFolder | None:
         scheme, _, _ = self.folder.url.partition("://")
-
-        def names_in(folder: str) -> list[str]:
-            with self.folder.asking() as system, suppress(PermissionError, FileNotFoundError):
-                return [PurePosixPath(path).name for path in system.ls(folder, detail=False)]
-            return []
-
-        lake = table_around(self.folder.path_of(self._template.partition("{")[0].rpartition("/")[0]), names_in)
+        inmost = self.folder.path_of(self._template.partition("{")[0].rpartition("/")[0])
+        lake = table_around(inmost, self.folder.names_in)
         return lake and lake._replace(root=f"{scheme}://{lake.root}")
 
     def shapes(self) -> list[Shape]:
@@ -268,6 +271,7 @@ class ObjectFiles(Target):
         if not is_taken:
             value = f"{file.number}-{file.rows}-{_digest(plain)}-{_digest_of_file(draft)}"
             self.notes.add(change.run, change.writer, "plain", value)
+            self._claimed_here.add((change.writer, plain))
             with suppress(FileExistsError):
                 self.folder.put(draft, plain, overwrites=overwrites)
                 return True
@@ -318,6 +322,12 @@ class _ObjectTable(Table):
 
 def _pattern_of(template: str) -> re.Pattern[str]:
     return re.compile("[^/]*".join(map(re.escape, re.split(r"\{[^{}]*\}", template))))
+
+
+def _outline(name: str) -> str:
+    """Return a name without its Hive folders and its suffix."""
+    *folders, file = name.split("/")
+    return "/".join([*(each for each in folders if "=" not in each), file.removesuffix(suffix_of(Path(file)))])
 
 
 def _digest(name: str) -> str:
