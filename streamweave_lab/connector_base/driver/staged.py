@@ -15,12 +15,14 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, cast
 
-from streamweave_lab.connector_base.destination import Destination, Pending
+from streamweave_lab.connector_base.destination import Destination, Gone, Pending
 from streamweave_lab.connector_base.driver.after_commit import AfterCommit
 from streamweave_lab.connector_base.driver.at_once import tell_of_later_rows
+from streamweave_lab.connector_base.driver.gone_rows import loss_message
 from streamweave_lab.connector_base.driver.handover import tell_of_rollback
 from streamweave_lab.connector_base.lineage import GivenUp, next_line, writer_of_line
-from streamweave_lab.errors import WentBackError
+from streamweave_lab.errors import StateError, WentBackError
+from streamweave_lab.showing import how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.destination_sink import DestinationSink
@@ -36,6 +38,8 @@ class Staged(AfterCommit):
         self._files.begin_as(self._waiting.writer)
         self._state: dict[str, Any] = {}
         """The snapshot from which the run continues."""
+        self._has_moved = False
+        """Whether the sink was given another place, which has nothing of its earlier rows."""
 
     # --- The start ---
 
@@ -46,12 +50,33 @@ class Staged(AfterCommit):
     def check_output(self, *, accepts_loss: bool, former_place: str = "") -> None:
         """Also raise StateError if later rows cannot be removed, unless the run `accepts_loss`."""
         super().check_output(accepts_loss=accepts_loss, former_place=former_place)
+        if former_place and (rows := self._call_and_wait(self._files.rows_left_behind)) is not None:
+            self._leave_behind(rows, accepts_loss=accepts_loss)
+            return
         rollbacks = self._sink._handover.rollbacks if self._sink._handover else []
         if self._state and self._sink._placement is None:
             rollbacks = [*rollbacks, self._given_up(keeps_rows=not self._sink._removes_rows())]
         for given_up in rollbacks:
             if not (accepts_loss or given_up.keeps_rows):
                 self._call_and_wait(partial(self._files.check_taking_back, given_up))
+
+    def _leave_behind(self, rows: int, *, accepts_loss: bool) -> None:
+        """Plan to begin anew in another place. Raises: StateError if that loses `rows`, unless it `accepts_loss`."""
+        if rows and not accepts_loss:
+            raise StateError(
+                f"{self._sink!r} has not yet published {how_many(rows, 'row')} in {self._former_place}; resume with "
+                f"that place and suspend the run first, or pass allow_changed=True to count them as lost"
+            )
+        self._gone = Gone(f"they were staged for {self._former_place}", rows) if rows else None
+        self._restored = None
+        self._has_moved = True
+
+    def accept_loss(self) -> Gone | None:
+        """Warn of the rows that are gone or left behind, and return them."""
+        gone = super().accept_loss()
+        if self._has_moved and (gone := self._gone) is not None:
+            self._sink.tell("sink.rows_lost", loss_message(self._sink.name, gone), "warning")
+        return gone
 
     def check(self) -> None:
         """Raise an exception if the sink cannot start. This changes nothing."""
@@ -70,7 +95,9 @@ class Staged(AfterCommit):
         can_start_again = is_on_shard and sink._can_change_writer()
         if can_start_again and self._call_and_wait(partial(self._files.is_ahead_of, self._resumed)):
             raise WentBackError(f"{sink.name} has rows of checkpoints that the store has lost")
-        if self._call_and_wait(partial(self._files.can_continue, None if is_on_shard else given_up)):
+        if self._has_moved:
+            self._continue_as(writer_of_line(given_up.line))
+        elif self._call_and_wait(partial(self._files.can_continue, None if is_on_shard else given_up)):
             self._call_and_wait(self._files.load)
         else:
             taken = self._call_and_wait(partial(self._files.take_back, given_up))
@@ -78,12 +105,15 @@ class Staged(AfterCommit):
                 tell_of_rollback(sink, taken)
             elif unreplayable_sources and sink._removes_rows():
                 tell_of_later_rows(sink, taken.rows, unreplayable_sources)
-            self._waiting.writer = writer_of_line(given_up.line)
-            self._waiting.first = self._secured_end = self._snapshot_end = 0
-            self._files.begin_as(self._waiting.writer)
-            sink.ask_for_checkpoint()
+            self._continue_as(writer_of_line(given_up.line))
         super().go_back(unreplayable_sources)
         self._wake()
+
+    def _continue_as(self, writer: str) -> None:
+        self._waiting.writer = writer
+        self._waiting.first = self._secured_end = self._snapshot_end = 0
+        self._files.begin_as(writer)
+        self._sink.ask_for_checkpoint()
 
     def _given_up(self, *, keeps_rows: bool) -> GivenUp:
         writers = [self._state["writer"]]
@@ -111,7 +141,7 @@ class Staged(AfterCommit):
             files.release_due()
             if files.has_unsaved_releases:
                 self._request_checkpoint()
-            if (deadline := files.parts.deadline()) < inf:
+            if (deadline := files.deadline) < inf:
                 clock = self._sink.clock
                 self._wake_at(clock.now() + max(deadline - clock.wall(), 0.001))
         self._update_holds()
@@ -132,7 +162,7 @@ class Staged(AfterCommit):
     def suspend(self) -> None:
         """Finish all files with the next commit."""
         super().suspend()
-        self._files.release_all()
+        self._files.suspend()
 
     def _update_holds(self) -> None:
         # Without a store, a row is safe only once it is published.

@@ -70,12 +70,12 @@ class DeltaPlace:
         with self.folder.asking() as system:
             client = system.s3
             found: dict[str, Any] = {"max_retries": 1, "connect_timeout": "5s"}
-            if s3fs_options(given)["anon"]:
+            if (options := s3fs_options(given))["anon"]:
                 found["aws_skip_signature"] = True
             else:
-                login = sync(system.loop, _credentials_of, client)
-                found |= {"aws_access_key_id": login.access_key, "aws_secret_access_key": login.secret_key}
-                found |= {"aws_session_token": login.token} if login.token else {}
+                key, secret, token = sync(system.loop, _credentials_of, system.session, options)
+                found |= {"aws_access_key_id": key, "aws_secret_access_key": secret}
+                found |= {"aws_session_token": token} if token else {}
         if client.meta.region_name != "aws-global":
             found["aws_region"] = client.meta.region_name
         if not client.meta.endpoint_url.endswith(".amazonaws.com"):
@@ -83,9 +83,15 @@ class DeltaPlace:
         return found
 
 
-async def _credentials_of(client: Any) -> Any:
+async def _credentials_of(session: Any, options: Mapping[str, Any]) -> tuple[str, str, str | None]:
+    """Return the key, the secret and the token that are among s3fs's `options`, or else those of botocore's session."""
     from botocore.exceptions import NoCredentialsError
 
-    if (credentials := client._get_credentials()) is None:
+    if options.get("key"):
+        return options["key"], options.get("secret", ""), options.get("token")
+    if (given := options.get("client_kwargs", {})).get("aws_access_key_id"):
+        return given["aws_access_key_id"], given.get("aws_secret_access_key", ""), given.get("aws_session_token")
+    if (credentials := await session.get_credentials()) is None:
         raise NoCredentialsError
-    return await credentials.get_frozen_credentials()
+    login = await credentials.get_frozen_credentials()
+    return login.access_key, login.secret_key, login.token

@@ -210,7 +210,7 @@ class LakeTarget(Target, Generic[Entry]):
         if names := [name for name in names if name not in self._told]:
             self._told.update(names)
             text = f"{self.sink.name} has seen no value for {some_of(names, 3)}, which therefore {fate} in {self}"
-            self.sink.tell("sink.unknown_type", f"{text}; to choose its type, name all columns in schema=", "warning")
+            self.sink.tell("sink.type_unknown", f"{text}; to choose its type, name all columns in schema=", "warning")
 
     # --- Changing ---
 

@@ -134,7 +134,7 @@ _ONCE_PER_MESSAGE = LOSS_WARNINGS | {
     "sink.files_differ",
     "sink.empty_partition",
     "sink.split_partition",
-    "sink.unknown_type",
+    "sink.type_unknown",
     "sink.uploads_left",
 }
 """Events that every shard adds with the same message. Only the first is kept."""

@@ -36,7 +36,7 @@ _PRINTED_FOR_ANY_RUN = frozenset(
         "sink.rows_kept",
         "sink.rows_lost",
         "sink.split_partition",
-        "sink.unknown_type",
+        "sink.type_unknown",
         "sink.uploads_left",
         "source.used_before",
     )

@@ -129,7 +129,7 @@ def test_a_column_without_a_value_is_added_when_one_comes(lake, tmp_path):
     rows = [{"id": n, "late": 7 if n == 5 else None, "tags": []} for n in range(6)]
     run = paced(lake.make(tmp_path, max_seconds=2), rows).run_to_end()
     assert by_id(lake.read(tmp_path)) == without_empty(rows)
-    lacking, as_text = sorted(said(run, "sink.unknown_type"))
+    lacking, as_text = sorted(said(run, "sink.type_unknown"))
     assert "tags, which therefore gets the type text" in as_text
     assert "late, which therefore has no column yet" in lacking
 

@@ -12,7 +12,7 @@ from streamweave_lab.cluster import dask
 from streamweave_lab.connectors.files.write.staged import stage
 from streamweave_lab.connectors.lakes.delta_target import DeltaTarget
 from streamweave_lab.connectors.lakes.iceberg_target import IcebergTarget
-from streamweave_lab.errors import RunFailedError, StateError
+from streamweave_lab.errors import AwayError, RunFailedError, StateError
 from streamweave_lab.testing.between_runs import _Numbers
 from streamweave_lab.testing.loop import run_virtual
 from tests.connectors.lakes.outputs import DeltaOutput
@@ -151,6 +151,24 @@ def test_a_commit_whose_answer_is_lost_is_not_made_again(lake, tmp_path, monkeyp
     assert by_id(lake.read(tmp_path)) == ROWS
 
 
+def test_the_rows_that_come_while_a_table_is_away_share_one_commit(lake, tmp_path, monkeypatch):
+    def answer_late(commit):
+        if asyncio.get_running_loop().time() < back:
+            raise AwayError("the store is away")
+        return commit()
+
+    async def main():
+        nonlocal back
+        back = asyncio.get_running_loop().time() + 9.5
+        await paced(lake.make(tmp_path, max_seconds=1.5), ROWS).start().done()
+
+    back = 0
+    break_commits(monkeypatch, lake, answer_late)
+    run_virtual(main())
+    assert by_id(lake.read(tmp_path)) == ROWS
+    assert len(lake.files(tmp_path)) == 3
+
+
 def test_a_worker_that_was_thought_dead_cannot_commit_the_same_rows(lake, tmp_path, monkeypatch):
     job = Job(lake, tmp_path, max_seconds=100)
     late = []
@@ -257,6 +275,30 @@ def test_deleted_chunks_refuse_a_resume_or_are_counted(lake, tmp_path, monkeypat
     run = job.finish(resume=True, allow_changed=True)
     assert [(loss.place, loss.items) for loss in run.status().losses] == [("out", 5)]
     assert job.rows() == ROWS[5:]
+
+
+def test_another_path_is_refused_while_rows_are_staged_for_the_former(tmp_path, staging):
+    def graph(name):
+        return paced(c.DeltaTable("out", tmp_path / name / "table"), ROWS)
+
+    async def main():
+        store = tmp_path / "state.db"
+        run = graph("a").start(store=store)
+        await asyncio.sleep(2.5)
+        await run.checkpoint()
+        await run.stop()
+        with pytest.raises((RunFailedError, StateError), match="has not yet published 3 rows"):
+            await graph("b").start(store=store, resume=True).done()
+        run = graph("b").start(store=store, resume=True, allow_changed=True)
+        await asyncio.sleep(2.5)
+        await run.suspend()
+        assert [(loss.place, loss.items) for loss in run.status().losses] == [("out", 3)]
+        await graph("c").start(store=store, resume=True).done()
+
+    run_virtual(main())
+    second, third = (by_id(DeltaOutput().read(tmp_path / name)) for name in "bc")
+    assert second
+    assert second + third == ROWS[3:]
 
 
 # --- Going back ---

@@ -15,7 +15,7 @@ from streamweave_lab.columns.copied import ArrowBlock
 from streamweave_lab.connectors import CSVFile, JSONLinesFile, ParquetFile
 from streamweave_lab.connectors.files.write.formulas import escaped
 from streamweave_lab.connectors.files.write.on_columns import packed
-from streamweave_lab.connectors.files.write.on_columns.keys import time_spans
+from streamweave_lab.connectors.files.write.on_columns.keys import spans_by_key
 from streamweave_lab.connectors.files.write.partitioned.open_parts import rows_by_key
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
 from streamweave_lab.testing import Drive
@@ -271,7 +271,7 @@ def test_rows_get_the_keys_the_groups_and_the_time_spans_that_they_would_get_one
         (key, indexes, [rows[index][1] for index in indexes]) for key, indexes in expected.items()
     ]
     spans = {key: [times[index] for index in indexes] for key, indexes in expected.items()}
-    assert time_spans(by_key, times) == [(key, min(own), max(own)) for key, own in spans.items()]
+    assert spans_by_key(by_key, times) == [(key, min(own), max(own)) for key, own in spans.items()]
     assert (len(keyed), list(keyed), keyed[-1]) == (count, rows, rows[-1])
 
 

@@ -41,7 +41,7 @@ class StagedDestination:
         self._copies = copies
         self._publisher = Publisher(sink, target)
         self._readers: list[Any] = []
-        self._has_ended = False
+        self._has_ended = self._is_last = False
         self._must_abort_uploads = False
         self._restored: Saved | None = None
         """The state from which the run continues, until it is loaded."""
@@ -112,16 +112,27 @@ class StagedDestination:
             return
         if not self.target.is_table:
             self._release(parts.end_passed() + parts.end_old(now))
-        elif now >= parts.deadline() or self._open_bytes >= (limits.size or inf):
+        elif now >= self.deadline or self._open_bytes >= (limits.size or inf):
             self.release_all()
+
+    @property
+    def deadline(self) -> float:
+        """The wall time at which files are due. A table that is behind gathers rows, or it might never catch up."""
+        is_behind = self.target.is_table and self._released > self.published
+        return inf if is_behind else self.parts.deadline()
 
     def release_all(self) -> None:
         """Release all files."""
         self._release(self.parts.end(self.parts.by_key))
 
+    def suspend(self) -> None:
+        """Note that the run ends well."""
+        self.release_all()
+        self._is_last = True
+
     def end(self) -> None:
         """Note that no more rows will come."""
-        self.release_all()
+        self.suspend()
         self._has_ended = True
 
     def _release(self, last_pieces: Sequence[Piece]) -> None:
@@ -148,7 +159,7 @@ class StagedDestination:
 
     def is_commit_due(self) -> bool:
         """Return whether files need a commit although no row has come."""
-        return self._released > self.published or self._sink.clock.wall() >= self.parts.deadline()
+        return self._released > self.published or self._sink.clock.wall() >= self.deadline
 
     def layout(self, pending: Pending) -> dict[str, Any]:
         """Return what a checkpoint saves."""
@@ -177,6 +188,7 @@ class StagedDestination:
             "periods": self.parts.periods.state(),
             "stage": stage,
             "has ended": self._has_ended,
+            "is last": self._is_last,
         }
 
     def restore(self, pending: Pending) -> None:
@@ -214,6 +226,14 @@ class StagedDestination:
                     f"{self._sink!r}: the unfinished files for {target} were begun with other partitions or another "
                     f"key; bring the former ones back, resume, and suspend the run before you change them"
                 )
+
+    def rows_left_behind(self) -> int | None:
+        """Return how many rows may be unpublished in the sink's former place; None if its output has moved along."""
+        states = [each for each in (self._restored, *self._formers) if each is not None]
+        self.target.look()
+        if any(each.writer in self.target.notes.writers for each in states):
+            return None
+        return sum(each.rows - (each.released if each.layout.get("is last") else each.published) for each in states)
 
     def check_before_replacing(self) -> None:
         """Raise FileExistsError if the sink's `mode` will refuse the output of a run that is still going."""
