@@ -47,6 +47,7 @@ _S3_NAMES = {
 """The options of s3fs, by the names that deltalake and Polars have for them, without "aws_"."""
 _OF_S3FS = re.compile(r"key|secret|token|anon|use_ssl|requester_pays|version_aware|session|\w+_kwargs")
 _SECRET_NAME = re.compile(r"(?i)key|secret|token|pass|credential|connection_string|authorization")
+_QUERY = re.compile(r"""(https?://[^\s"'?]+)\?[^\s"')]*""")
 _PART_BYTES = 8 * 2**20
 """S3 wants at least 5 MiB for each part of an upload."""
 _MOST_PARTS = 10_000
@@ -100,9 +101,9 @@ def plain_options(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def masked(error: BaseException, options: object) -> str:
-    """Return the first line of a library's error, without the secrets in `options` or in the environment."""
+    """Return the first line of a library's error, without queries and the secrets in `options` or the environment."""
     text = hide_undeclared(with_masks(str(error), map(str, secrets_in(options)), SHORTEST))
-    return text.strip().partition("\n")[0] or type(error).__name__
+    return _QUERY.sub(r"\1", text.strip().partition("\n")[0]) or type(error).__name__
 
 
 class ObjectFolder:

@@ -132,6 +132,7 @@ def test_a_store_that_has_never_answered_fails_the_run_and_is_named(s3, s3_relay
         said = failure(run)
     assert scene.url in said
     assert "cannot be reached" in said
+    assert "list-type" not in said
     assert s3.secret not in shown_by(run, scene)
 
 
