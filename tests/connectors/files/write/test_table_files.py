@@ -240,11 +240,14 @@ def test_each_row_is_there_once_after_a_worker_was_killed(tmp_path, each_kind):
 
 
 @pytest.mark.parametrize("kind", [CSVFile, ParquetFile, ArrowFile, JSONLinesFile])
-def test_a_path_may_begin_with_a_tilde_but_is_not_a_url_or_a_false_promise(kind, tmp_path, monkeypatch):
+def test_a_path_may_begin_with_a_tilde_or_file_but_has_no_login_and_no_false_promise(kind, tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     Drive(kind("rows", "~/rows")).batch(numbered(1)).finish()
     assert (tmp_path / "rows").stat().st_size
-    for path in ("s3://me:hush@bucket/rows", type(tmp_path)("s3://bucket/rows"), "~/rows.zip", "~/rows.LZ4"):
+    Drive(kind("rows", f"file://{tmp_path}/more")).batch(numbered(1)).finish()
+    assert (tmp_path / "more").stat().st_size
+    urls = ("s3://me:hush@bucket/rows", "s3://bucket", type(tmp_path)("https://host.invalid/a/rows"), "s3://b/rows.zip")
+    for path in (*urls, "~/rows.zip", "~/rows.LZ4"):
         with pytest.raises(GraphError) as refused:
             kind("rows", path)
         assert "hush" not in str(refused.value)
