@@ -116,7 +116,7 @@ def test_a_resume_waits_for_the_store_of_an_iceberg_table_whose_catalog_answers(
     s3_relay.refuse()
     with steady(scene, resume=True) as run:
         try:
-            wait_in(run, lambda: "connect" in " ".join([*events(run, "sink.waiting"), *map(str, run.status().reasons)]))
+            wait_in(run, lambda: "shop.sales cannot be used now" in str(run.status().reasons))
         finally:
             s3_relay.mend()
         wait_for_recovery(run)
