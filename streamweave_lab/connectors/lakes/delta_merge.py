@@ -18,12 +18,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from streamweave_lab.connector_base.row_fields import row_fields
+from streamweave_lab.connectors.files.write.on_columns.keys import keys_of
 from streamweave_lab.connectors.files.write.staged.saved import Claim
 from streamweave_lab.connectors.files.write.staged.target import Change
 from streamweave_lab.connectors.lakes.declared_types import as_text, column_type, needs_text
-from streamweave_lab.connectors.lakes.delta_target import DataFile, DeltaTarget, delta_lacks, only_if_newest
+from streamweave_lab.connectors.lakes.delta_target import DataFile, DeltaKeys, DeltaTarget, delta_lacks, only_if_newest
 from streamweave_lab.connectors.lakes.lake_format import LakeFormat
-from streamweave_lab.errors import StateError
+from streamweave_lab.errors import ServerError, StateError
 from streamweave_lab.graph.changes.edges import ChangeFeed
 from streamweave_lab.graph.changes.row_change import RowChange
 from streamweave_lab.graph.on_columns import NeedsRows
@@ -39,10 +40,11 @@ _DELETIONS = pa.array(["delete", "move"])
 class MergeFormat(LakeFormat):
     """Stages rows with the columns `key`; or the changes of a `feed`, unless that is None."""
 
-    def __init__(self, given: Any, key: Sequence[str], partition_by: Sequence[str], feed: ChangeFeed | None) -> None:
-        super().__init__(given, delta_lacks, partition_by)
+    def __init__(self, given: Any, key: Sequence[str], feed: ChangeFeed | None) -> None:
+        super().__init__(given, delta_lacks)
         self.key = key
-        self.partition_names: Sequence[str] = ()
+        self.partitions: DeltaKeys | None = None
+        """Only refuses the values that cannot be a partition."""
         self._feed = feed
         self._required: list[str] = []
         self._as_text: dict[str, str] = {}
@@ -65,9 +67,8 @@ class MergeFormat(LakeFormat):
         needed = [*self.key, *self._required]
         if not set(needed) <= set(columns.names) or any(each.null_count for each in columns.table(needed).columns):
             raise NeedsRows("a key or a required column has missing values")
-        texts = columns.table([name for name in self.partition_names if name in columns.names]).columns
-        if any("string" in str(each.type) and pc.any(pc.equal(each, "")).as_py() for each in texts):
-            raise NeedsRows("a partition has the empty text")
+        if self.partitions is not None and set(self.partition_names) <= set(columns.names):
+            keys_of(columns, self.partitions)
         return super().rows_of_columns(columns)
 
     def row(self, item: Any) -> bytes:
@@ -95,14 +96,14 @@ class MergeFormat(LakeFormat):
 
     def _check(self, fields: Mapping[str, Any], omitted: Sequence[str]) -> None:
         for name in (*self.key, *self._required):
-            value = fields.get(name)
+            value = self.needed_field(fields, name)
             if (value is None or value != value) and (name in self.key or name not in omitted):
                 raise ValueError(
                     f"the column {name!r} needs a value, because it is a key or is required; give it one earlier in "
                     f'the graph, as with sw.col({name!r}).fill_null("unknown"), or filter such rows out'
                 )
-        if empty := [name for name in self.partition_names if fields.get(name) == ""]:
-            raise ValueError(f"Delta reads the empty text in the partition {empty[0]!r} as missing; fill in another")
+        if self.partitions is not None:
+            self.partitions.key_of(*(self.needed_field(fields, name) for name in self.partition_names))
 
     def _check_same_key(self, change: RowChange[Any], values: list[Any]) -> None:
         """Raise ValueError unless the sink's key is that of the change. With another, two rows could share it."""
@@ -148,17 +149,14 @@ class DeltaMerge(DeltaTarget):
     def choose_keys(self) -> None:
         """Set no `keys`, because all rows must stay in one order. The first call may wait for a source's server."""
         feed = self.sink._incoming_changes.get("in")
-        self.format.partition_names = self.partition_names()
+        self.format.partition_names = names = self.partition_names()
+        self.format.partitions = DeltaKeys(self.sink, names) if names else None
         if feed is not None and feed.ask_key is not None:
             self.format.key = self.sink._key_for(feed.key_fields(), StateError)
 
     def published(self, writer: str) -> int:
         """Return how many rows a writer has published, with the deletions that came before there was a table."""
         return max(super().published(writer), self.notes.count(writer, "done"))
-
-    def _with_needed_types(self, columns: Any) -> Any:
-        is_only_keys = {CHANGE, *self.format.key, *self.sink.partition_by}.issuperset(columns.names)
-        return columns if is_only_keys else super()._with_needed_types(columns)  # a deletion tells no types
 
     def apply(self, change: Change) -> bool:
         """Merge. Mere deletions create no table, because they do not show its columns."""
@@ -167,7 +165,15 @@ class DeltaMerge(DeltaTarget):
             if set(marks.unique().to_pylist()) <= {"delete", "clear"}:
                 self.notes.set_count(change.run, change.writer, "done", change.rows)
                 return True
-        return super().apply(change)
+        try:
+            return super().apply(change)
+        except ServerError as error:
+            if self.table is None or not any(
+                name.startswith("delta.constraints.") for name in self.table.metadata().configuration
+            ):
+                raise
+            remedy = "drop that constraint and resume, or resume an earlier checkpoint with a Filter for such rows"
+            raise ServerError(f"{error} If staged rows break a constraint of the table, {remedy}") from None
 
     def _rows(self, change: Change, columns: Any) -> Any:
         wanted = pa.schema([*(field.with_nullable(True) for field in columns), (CHANGE, pa.string())])

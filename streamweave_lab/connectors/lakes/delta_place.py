@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from streamweave_lab.connector_base.output_paths import url_in
 from streamweave_lab.connectors.files.objects import ObjectFolder, plain_options, s3fs_options
 from streamweave_lab.connectors.lakes.library_calls import LibraryCalls
 from streamweave_lab.extras import needing
@@ -29,7 +30,7 @@ class DeltaPlace:
         with needing("a Delta table", "delta"):
             import deltalake  # noqa: F401
             import pyarrow  # noqa: F401
-        self.folder = ObjectFolder(path, storage_options)
+        self.folder = ObjectFolder(url_in(path) or path, storage_options)
         self.calls = LibraryCalls(f"the Delta table {self}", {})
 
     def __str__(self) -> str:

@@ -34,13 +34,15 @@ class DeltaTable(LakeSink, TakesChanges):
 
     **Commits.** Rows become visible in one commit when the first has waited `max_seconds`, when they have `max_bytes`
     before compression, and when the run ends or is suspended. The defaults are a minute of real time, and 256 MiB, or
-    32 MiB for a merge. Each commit has one file for each partition. Other programs may write and compact meanwhile.
+    32 MiB for a merge. Each commit has one file for each partition. After a slow commit, the next waits up to a minute
+    longer, so that most of the time is left for other work. Other programs may write and compact meanwhile.
 
     **Columns.** Items and `schema` are as for `ParquetFile`. An existing table keeps its types and its partitions, and
     gets the further columns of `schema` or of the first item. A column without a value is added when one comes. An
     item that does not fit leaves by the port `error`. So do a time of day, a duration, a time with nanoseconds, and
     the empty text in a partition, because Delta lacks those. Only a merge can write a table with constraints,
-    generated columns or column mapping.
+    generated columns or column mapping; a row that breaks a constraint fails the run. Rows do not carry the types of
+    their source, so give `schema` to keep an int32, a map or a small decimal.
 
     **Merging.** `key` names the columns that identify a row, and the last row of each key wins. Behind a `Table` or
     `Postgres`, the sink takes its key from the changes, deletes rows too, and adds columns as they come. The key must
@@ -78,10 +80,13 @@ class DeltaTable(LakeSink, TakesChanges):
     ) -> None:
         super().__init__(name, schema, mode, max_bytes, max_seconds, partition_by)
         try:
-            self._place = DeltaPlace(path, storage_options)
             self.key = () if key is None else checked_names(key_columns(key))
-        except (GraphError, ValueError, TypeError) as error:
-            raise GraphError(f"{self!r}: check its path and key=: {error}") from None
+        except (ValueError, TypeError):
+            raise GraphError(f'{self!r}: key= must name one or more different columns, as in key="id"') from None
+        try:
+            self._place = DeltaPlace(path, storage_options)
+        except (GraphError, ValueError) as error:
+            raise GraphError(f"{self!r}: {error}") from None
         self.path = str(self._place) if not self._place.folder.is_local else os.fspath(path).removeprefix("file://")
         keep_secret(self, self._place.folder.options)
         self.spread = "together" if self.key else "anywhere"
@@ -127,8 +132,8 @@ class DeltaTable(LakeSink, TakesChanges):
         from streamweave_lab.connectors.lakes.lake_format import LakeFormat
 
         if self._merges:
-            return MergeFormat(self.schema, self.key, self.partition_by, self._incoming_changes.get("in"))
-        return LakeFormat(self.schema, delta_lacks, self.partition_by)
+            return MergeFormat(self.schema, self.key, self._incoming_changes.get("in"))
+        return LakeFormat(self.schema, delta_lacks)
 
     def _target(self) -> LakeTarget[Any]:
         from streamweave_lab.connectors.lakes.delta_merge import DeltaMerge

@@ -56,8 +56,11 @@ def delta_lacks(kind: Any) -> bool:
     return bool(pa.types.is_time(kind) or pa.types.is_duration(kind))
 
 
-class _DeltaKeys(LakeKeys):
+class DeltaKeys(LakeKeys):
+    """Refuses the values that Delta cannot have in a partition."""
+
     def key_of(self, *values: object) -> str:
+        """Return the key for the values of the fields. Raises: ValueError if they cannot be a partition."""
         if "" in values:
             name = self.names[values.index("")]
             raise ValueError(f"Delta reads the empty text in the partition {name!r} as missing; fill in another text")
@@ -85,7 +88,6 @@ class DeltaTarget(LakeTarget[DataFile]):
 
     def prepare(self, claim: Claim | None) -> None:
         """Take the table's columns and partitions. Raises: StateError if the sink cannot write it."""
-        self.choose_keys()
         if self.table is not None and not self.sink._merges:
             metadata = [self.table.metadata().configuration, *(field.metadata for field in self.table.schema().fields)]
             if rules := [name for each in metadata for name in each if name.startswith(_RULES)]:
@@ -105,7 +107,8 @@ class DeltaTarget(LakeTarget[DataFile]):
     def choose_keys(self) -> None:
         """Set `keys` for the table's partitions."""
         self.keep_partitions(names := self.partition_names())
-        self.keys = self.keys or (_DeltaKeys(self.sink, names) if names else None)
+        self.format.partition_names = names
+        self.keys = self.keys or (DeltaKeys(self.sink, names) if names else None)
 
     def replaces_columns(self, claim: Claim | None) -> bool:
         """Return True if there is a claim: an overwrite brings its own columns."""

@@ -92,7 +92,7 @@ class IcebergTable(LakeSink):
         def lacks(kind: Any) -> bool:
             return bool(pa.types.is_duration(kind) or (pa.types.is_time(kind) and kind.unit != "us"))
 
-        return LakeFormat(self.schema, lacks, self.partition_by)
+        return LakeFormat(self.schema, lacks)
 
     def _target(self) -> LakeTarget[Any]:
         from streamweave_lab.connectors.lakes.iceberg_target import IcebergTarget

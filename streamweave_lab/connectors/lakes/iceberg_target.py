@@ -21,7 +21,6 @@ from pyiceberg.transforms import IdentityTransform, TimeTransform
 from pyiceberg.typedef import Record
 
 from streamweave_lab.connectors.files.objects import ObjectFolder
-from streamweave_lab.connectors.files.write.staged.saved import Claim
 from streamweave_lab.connectors.files.write.staged.target import Change
 from streamweave_lab.connectors.formats.arrow.cells import from_extension, record_converter
 from streamweave_lab.connectors.lakes.lake_target import LakeKeys, LakeTarget
@@ -121,11 +120,6 @@ class IcebergTarget(LakeTarget[_Entry]):
             self.look()
         return super().make_folder(schema)
 
-    def prepare(self, claim: Claim | None) -> None:
-        """Take the table's columns and partitions. Raises: StateError if the sink cannot write it."""
-        super().prepare(claim)
-        self.choose_keys()
-
     def _partition_fields(self) -> list[_PartitionField]:
         return [_PartitionField(field, self.table.schema()) for field in self.table.spec().fields]
 
@@ -134,6 +128,7 @@ class IcebergTarget(LakeTarget[_Entry]):
         names = self.sink.partition_by
         if self.table is None:
             self.keep_partitions([f"identity({name})" for name in names])
+            self.format.partition_names = names
             self.keys = LakeKeys(self.sink, names) if names else None
             return
         fields = self._partition_fields()
@@ -141,6 +136,7 @@ class IcebergTarget(LakeTarget[_Entry]):
         if nested := [field.source for field in fields if field.source not in self.columns().names]:
             raise StateError(f"{self.sink!r} cannot partition by {nested[0]}, which is inside a column of {self}")
         self.keep_partitions([f"{field.transform}({field.source})" for field in fields])
+        self.format.partition_names = [field.source for field in fields]
         self.keys = self.keys or (_TransformedKeys(self.sink, fields) if fields else None)
 
     def counter(self, name: str) -> int:

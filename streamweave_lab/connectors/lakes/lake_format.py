@@ -11,6 +11,7 @@ from typing import Any
 
 import pyarrow as pa
 
+from streamweave_lab.connector_base.row_fields import row_fields
 from streamweave_lab.connectors.files.write.spooled.arrow_format import (
     InexactError,
     ParquetFormat,
@@ -23,16 +24,18 @@ from streamweave_lab.connectors.formats.arrow.cells import Convert, record_conve
 from streamweave_lab.connectors.formats.arrow.values import fields_in
 from streamweave_lab.connectors.formats.arrow.widening import common_type, filled
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.fields.fields import no_field_error
 from streamweave_lab.graph.on_columns import AllNeedRows
 
-_REMEDY = "convert the value, or give a new table a wider type with schema="
+_REMEDY = "convert or round the value, or give a new table another type with schema="
 
 
 class LakeFormat(ParquetFormat):
     """`given` is the sink's `schema=`. `lacks` says whether tables of this kind lack a type."""
 
-    def __init__(self, given: Any, lacks: Callable[[Any], bool], partition_by: Sequence[str]) -> None:
-        self._partition_by = partition_by if given is None else ()
+    def __init__(self, given: Any, lacks: Callable[[Any], bool]) -> None:
+        self.partition_names: Sequence[str] = ()
+        """The columns from which the table's partitions are made."""
         self._lacks = lacks
         self._existing = pa.schema([])
         super().__init__(given, "zstd")
@@ -60,8 +63,17 @@ class LakeFormat(ParquetFormat):
         self.schema = columns.serialize().to_pybytes(), self._given_text, *width
         self._to_cells = None
 
+    def needed_field(self, item: Any, name: str) -> Any:
+        """Return a field of the key or a partition. An item may lack it only if its column is known already."""
+        fields = row_fields(item)
+        if name not in fields and name not in self.columns.names:
+            raise no_field_error(item, name)
+        return fields.get(name)
+
     def rows_of_columns(self, columns: Any) -> MutableSequence[bytes]:
         """Return what `row` would for each row. Raises: NeedsRows."""
+        if not set(self.partition_names) <= set(columns.names):
+            raise AllNeedRows("it lacks a field of the table's partitions")
         before = self.schema
         rows = super().rows_of_columns(columns)
         if self.schema is before:
@@ -93,8 +105,7 @@ class LakeFormat(ParquetFormat):
                 return pa.timestamp("us", field.type.tz and "UTC")
             return pa.int64() if pa.types.is_unsigned_integer(field.type) else field.type
 
-        lacking = [(name, pa.null()) for name in self._partition_by if name not in columns.names]
-        return pa.schema([*(_with_leaves(field, stored) for field in columns), *lacking], columns.metadata)
+        return pa.schema([_with_leaves(field, stored) for field in columns], columns.metadata)
 
     def batches(self, spool: Path, schema: Any, wanted: Any, table: object) -> Iterator[Any]:
         """Yield the rows of a spool with the columns `wanted`. Raises: StateError if that would change a value."""

@@ -9,14 +9,15 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from urllib.parse import quote
 
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from streamweave_lab.connector_base.row_fields import row_fields
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning
 from streamweave_lab.connectors.files.write.spooled.arrow_format import columns_of
 from streamweave_lab.connectors.files.write.staged.saved import Claim, PublishedFile, StagedFile, published_as, tag_of
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
 
 Entry = TypeVar("Entry")
 """What a table's log has about a data file."""
+_LONGEST_FOLDER = 200
 
 
 class LakeKeys:
@@ -49,8 +51,9 @@ class LakeKeys:
         return array
 
     def folder(self, key: str) -> str:
-        """Return the folder of a key, such as "day=2024-03-01/"."""
-        return "".join(f"{name}={text}/" for name, text in self._paths.texts_in(key).items())
+        """Return the folder of a key, such as "day=2024-03-01/". It is ASCII, or Polars could not read it from S3."""
+        names = (quote(f"{name}={text}", safe="%=") for name, text in self._paths.texts_in(key).items())
+        return "".join(f"{name[:_LONGEST_FOLDER]}/" for name in names)  # only the log's values count
 
 
 class LakeTarget(Target, Generic[Entry]):
@@ -79,7 +82,7 @@ class LakeTarget(Target, Generic[Entry]):
 
     def reader_of(self, name: str) -> Callable[[Any], object]:
         """Return a function that reads a field as its column gets it. So NaN stays apart from None."""
-        return lambda item: row_fields(item).get(name)
+        return partial(self.format.needed_field, name=name)
 
     # --- What a subclass defines. All but `create` need a table. ---
 
@@ -165,12 +168,17 @@ class LakeTarget(Target, Generic[Entry]):
             sink.tell("sink.old_rows", f"{text}; {modes}", "warning")
 
     def prepare(self, claim: Claim | None) -> None:
-        """Start from the table's columns, unless they are replaced. Raises: StateError."""
+        """Start from the table's partitions and columns, unless those are replaced. Raises: StateError."""
+        self.choose_keys()
         if self.table is not None and not self.replaces_columns(claim):
             try:
                 self.format.start_from(self.columns())
             except (ValueError, TypeError) as error:
                 raise StateError(f"{self.sink!r} cannot write {self}: {error}") from None
+        if self.sink.schema is not None and (
+            lacking := set(self.format.partition_names) - set(self.format.columns.names)
+        ):
+            raise StateError(f"{self.sink!r}: {self} is partitioned by {min(lacking)!r}; add that to schema=")
 
     def replaces_columns(self, claim: Claim | None) -> bool:
         """Return whether replacing the rows also replaces the columns."""

@@ -64,7 +64,7 @@ def field_reader(
             value = item[name] if type(item) is dict else field(item, name)
         except KeyError:
             if not _counts_as_missing(item, name, was_found, is_nested=is_nested):
-                raise _no_field_error(item, name) from None
+                raise no_field_error(item, name) from None
             return None
         found = True
         kind = type(value)
@@ -192,7 +192,7 @@ def _counts_as_missing(item: Any, name: str, was_found: Callable[[], bool], *, i
     return node_warnings is not None and node_warnings.excuses(name, item, was_found, is_nested=is_nested)
 
 
-def _no_field_error(item: Any, name: str) -> NoSuchFieldError:
+def no_field_error(item: Any, name: str) -> NoSuchFieldError:
     return NoSuchFieldError(f"the {type(item).__name__} has no field {show(name, 80)}; {hint_for(name, item)}")
 
 

@@ -50,6 +50,12 @@ def test_a_row_without_a_key_or_with_an_empty_partition_is_refused(tmp_path, for
     assert by_id(DELTA.read(tmp_path)) == sales(0, 300)
 
 
+@pytest.mark.parametrize("form", [list, pa.Table.from_pylist], ids=["rows", "columns"])
+def test_bytes_are_no_partition_because_the_library_would_change_them(tmp_path, form):
+    run = write(DELTA.make(tmp_path, partition_by="raw"), form([{"id": n, "raw": b"a"} for n in range(200)]))
+    assert ["turn it into a text" in each for each in refusals(run)] == [True] * 200
+
+
 def test_a_view_of_a_changing_table_equals_plain_python(tmp_path):
     draw = random.Random(1)
     events = [{"id": draw.randrange(8), "shop": draw.choice("xyz"), "gone": draw.random() < 0.4} for _ in range(40)]
@@ -96,7 +102,7 @@ def test_omitted_values_stay_through_changed_keys_deletions_and_commits(tmp_path
 def test_changes_add_columns_and_may_begin_with_a_deletion(tmp_path):
     changes = [({"id": 9}, None), (None, {"id": 1, "a": 1}), ({"id": 8}, None), (None, {"id": 2, "a": 2, "b": "new"})]
     for max_seconds in (0.5, 100):
-        follow(tmp_path, changes, max_seconds=max_seconds)
+        follow(tmp_path, changes, max_seconds=max_seconds, partition_by="a")
         assert by_id(DELTA.read(tmp_path)) == [{"id": 1, "a": 1}, {"id": 2, "a": 2, "b": "new"}]
 
 

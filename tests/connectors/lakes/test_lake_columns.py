@@ -44,10 +44,29 @@ def test_every_usual_type_comes_back_as_it_was(lake, tmp_path):
 
 @pytest.mark.parametrize("column", ["a text", "flag", "share", "day", "local", "instant", "money"])
 def test_each_type_can_be_a_partition_and_may_be_missing(lake, tmp_path, column):
-    rows = [{"id": 1}, {"id": 2, column: ROW[column]}, {"id": 3, column: ROW[column]}]
+    rows = [{"id": 1, column: None}, {"id": 2, column: ROW[column]}, {"id": 4}, {"id": 3, column: ROW[column]}]
     write(lake.make(tmp_path, partition_by=column), rows)
-    assert by_id(lake.read(tmp_path)) == by_id(lake.read_by_polars(tmp_path)) == rows
-    assert len(lake.files(tmp_path)) == 2
+    assert by_id(lake.read(tmp_path)) == by_id(lake.read_by_polars(tmp_path)) == by_id(without_empty(rows))
+    assert [file.isascii() for file in lake.files(tmp_path)] == [True, True]
+
+
+@pytest.mark.parametrize("form", [list, pa.Table.from_pylist], ids=["rows", "columns"])
+@pytest.mark.parametrize(
+    "options", [{"partition_by": "dya"}, {"partition_by": "dya", "key": "id"}, {"key": "dya"}], ids=str
+)
+def test_a_misspelt_partition_or_key_creates_no_table(tmp_path, form, options):
+    graph = sw.Graph("g", sw.Replay("rows", form(sales(0, 300))) >> c.DeltaTable("out", tmp_path / "table", **options))
+    with pytest.raises((RunFailedError, GraphError), match="did you mean"):
+        graph.run_to_end()
+    assert not (tmp_path / "table").exists()
+
+
+def test_rows_that_replace_a_partitioned_table_need_its_partition(tmp_path):
+    write((delta := DeltaOutput()).make(tmp_path, partition_by="day"), sales(0, 2))
+    with pytest.raises(RunFailedError, match="is partitioned by 'day'; add that to schema="):
+        write(delta.make(tmp_path, schema={"id": int}), [{"id": 1}])
+    assert "no field 'day'" in refusals(write(delta.make(tmp_path), [{"id": 1}, {"id": 2, "day": "a"}]))[0]
+    assert delta.read(tmp_path) == [{"id": 2, "day": "a"}]
 
 
 @pytest.mark.parametrize("form", [list, pa.Table.from_pylist], ids=["rows", "columns"])
@@ -192,6 +211,8 @@ def test_a_delta_table_with_a_constraint_is_only_merged(tmp_path):
         write(delta.make(tmp_path, mode="append"), sales(1, 2))
     write(delta.make(tmp_path, mode="append", key="id"), sales(1, 2))
     assert by_id(delta.read(tmp_path)) == sales(0, 2)
+    with pytest.raises(RunFailedError, match="drop that constraint and resume"):
+        write(delta.make(tmp_path, mode="append", key="id"), sales(100, 101))
 
 
 def hidden_partitions(folder):
@@ -241,7 +262,8 @@ def test_rows_are_not_committed_to_partitions_that_have_changed_meanwhile(tmp_pa
         (lambda: c.DeltaTable("out", "s3://key:word@bucket/sales"), "pass credentials in storage_options="),
         (lambda: c.DeltaTable("out", "t", mode="replace partitions"), "needs a file sink"),
         (lambda: c.DeltaTable("out", "t", max_seconds=0), "max_seconds must be more than 0"),
-        (lambda: c.DeltaTable("out", "t", key=[]), "key="),
+        (lambda: c.DeltaTable("out", "t", key=[]), "key= must name"),
+        (lambda: c.DeltaTable("out", "t", key=len), "key= must name"),
         (lambda: c.DeltaTable("out", "t", {"id": int}, key="di"), "'di' is not in its schema"),
         (lambda: c.DeltaTable("out", "t", {"wait": timedelta}), "the schema cannot be used"),
         (lambda: c.IcebergTable("out", 3, "shop.sales"), "needs a catalog"),

@@ -8,6 +8,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
+from streamweave_lab.clock import VirtualClock
 from streamweave_lab.cluster import dask
 from streamweave_lab.connectors.files.write.staged import stage
 from streamweave_lab.connectors.lakes.delta_target import DeltaTarget
@@ -167,6 +168,20 @@ def test_the_rows_that_come_while_a_table_is_away_share_one_commit(lake, tmp_pat
     run_virtual(main())
     assert by_id(lake.read(tmp_path)) == ROWS
     assert len(lake.files(tmp_path)) == 3
+
+
+def test_a_slow_commit_is_followed_by_a_longer_wait(tmp_path, monkeypatch):
+    def take_a_second(commit):
+        lags.append(1.0)
+        return commit()
+
+    lags, delta = [], DeltaOutput()
+    wall = VirtualClock.wall
+    monkeypatch.setattr(VirtualClock, "wall", lambda clock: wall(clock) + sum(lags))
+    break_commits(monkeypatch, delta, take_a_second)
+    paced(delta.make(tmp_path, max_seconds=0.5), ROWS).run_to_end()
+    assert by_id(delta.read(tmp_path)) == ROWS
+    assert len(delta.files(tmp_path)) == 4
 
 
 def test_a_worker_that_was_thought_dead_cannot_commit_the_same_rows(lake, tmp_path, monkeypatch):

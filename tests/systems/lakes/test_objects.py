@@ -192,7 +192,7 @@ def test_objects_and_uploads_of_others_are_never_touched(folder, s3, name, optio
     names = [f"sales{mark}.csv", f"sales/day=0/part{mark}.csv", "sales/day=0/part.csv", "sales-7.csv", "sales2/a.csv"]
     others = dict.fromkeys([*names, f"{ours}.bak"], b"id\n-1\n")
     copies = [f"archive/{ours}", f"sales/archive/{last}", f"{path or 'sales'}/old/{last}", f"{path}/copy of {last}"]
-    copies += [ours.replace("sales", "sales_backup", 1)]
+    copies += [ours.replace("sales", "sales_backup", 1), f"sales/kept=yes/{last}"]
     others |= dict.fromkeys((each.lstrip("/") for each in copies), folder.get(ours))
     for each, content in others.items():
         folder.put(each, content)
@@ -374,3 +374,10 @@ def test_a_login_that_may_use_only_its_own_folder_is_enough():
             run = sw.Graph("g", sw.Replay("in", rows(2)) >> sink).run_to_end()
             assert not events(run, "sink.waiting")
         assert "a/report.csv" in server.keys("s3://bucket/team")
+
+
+def test_polars_reads_a_delta_table_whose_partitions_are_not_ascii(s3, tmp_path):
+    delta = DeltaOutput("partitioned", s3)
+    sales = [{"id": 1, "day": "Zürich/1 %"}, {"id": 2, "day": "東京" * 30}]
+    sw.Graph("cities", sw.Replay("rows", sales) >> delta.make(tmp_path)).run_to_end()
+    assert sorted(delta.read_by_polars(tmp_path), key=lambda row: row["id"]) == sales

@@ -18,7 +18,7 @@ from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
 
 def keyed_rows(columns: Columns, naming: KeyMaker, row_format: RowFormat) -> JoinedRows[ByKey]:
     """Return the key and the bytes of each row. Raises: NeedsRows."""
-    keys, codes = _keys_of(columns, naming)
+    keys, codes = keys_of(columns, naming)
     rows = row_format.rows_of_columns(columns)
     order = codes.argsort(kind="stable")
     by_key: ByKey = {keys[0]: (order, rows)}
@@ -38,7 +38,7 @@ def spans_by_key(by_key: ByKey, times: Any) -> list[tuple[str, float, float]]:
     return list(zip(by_key, firsts.tolist(), lasts.tolist(), strict=True))
 
 
-def _keys_of(columns: Columns, naming: KeyMaker) -> tuple[list[str], Array]:
+def keys_of(columns: Columns, naming: KeyMaker) -> tuple[list[str], Array]:
     """Return the distinct keys, and for each row the index of its own. Each is made from the values of one row."""
     names = naming.names
     groups = np.zeros(len(columns), np.int64)

@@ -28,6 +28,9 @@ from streamweave_lab.errors import StateError
 MAX_RELEASED_BYTES = 512 * 2**20
 MAX_RELEASED_FILES = 1_000
 """With more than this released and not published, the sink takes no more items."""
+_REST_FACTOR = 4
+_LONGEST_REST = 60.0
+"""Checkpoints and shards wait for a publication. So `max_seconds` causes no other for some times as long as it took."""
 
 
 class StagedDestination:
@@ -43,6 +46,7 @@ class StagedDestination:
         self._readers: list[Any] = []
         self._has_ended = self._is_last = False
         self._must_abort_uploads = False
+        self._rests_until = -inf
         self._restored: Saved | None = None
         """The state from which the run continues, until it is loaded."""
         start = sink._link and sink._link.start
@@ -111,7 +115,7 @@ class StagedDestination:
         if self._restored is not None:
             return
         if not self.target.is_table:
-            self._release(parts.end_passed() + parts.end_old(now))
+            self._release(parts.end_passed() + (parts.end_old(now) if now >= self.deadline else []))
         elif now >= self.deadline or self._open_bytes >= (limits.size or inf):
             self.release_all()
 
@@ -119,7 +123,7 @@ class StagedDestination:
     def deadline(self) -> float:
         """The wall time at which files are due. A table that is behind gathers rows, or it might never catch up."""
         is_behind = self.target.is_table and self._released > self.published
-        return inf if is_behind else self.parts.deadline()
+        return inf if is_behind else max(self.parts.deadline(), self._rests_until)
 
     def release_all(self) -> None:
         """Release all files."""
@@ -301,7 +305,10 @@ class StagedDestination:
     def _publish(self, saved: Saved) -> None:
         for release in saved.ready:
             if release.end > self.published:
+                began = self._sink.clock.wall()
                 self._publisher.publish(saved._replace(claim=self._claim), release, self._stage)
+                now = self._sink.clock.wall()
+                self._rests_until = now + min(_LONGEST_REST, _REST_FACTOR * (now - began))
                 self._note_published(release.end)
         if saved.layout["has ended"] and not saved.rows:
             self._end_without_rows(saved)

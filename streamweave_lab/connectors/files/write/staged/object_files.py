@@ -8,6 +8,7 @@ that is free. A note with digests of that name and of the content is the proof f
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from copy import copy
@@ -108,7 +109,9 @@ class ObjectFiles(Target):
             elif note := self._proof(name, writers):
                 number, rows, *_ = note.value.split("-")
                 found.append(PublishedFile(name, tag_of(note.writer), int(number), int(rows)))
-        return found
+        # A file that is there twice was copied, as into a folder "kept=yes". Only the one in the usual place is ours.
+        counts = Counter(file[1:] for file in found)
+        return [file for file in found if counts[file[1:]] == 1 or self._pattern.fullmatch(without_mark(file.name))]
 
     def _is_in_place(self, plain: str) -> bool:
         """Return whether this path can give a name, with any partitions and format. A copy elsewhere is the user's."""
