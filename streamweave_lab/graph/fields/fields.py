@@ -193,6 +193,7 @@ def _counts_as_missing(item: Any, name: str, was_found: Callable[[], bool], *, i
 
 
 def no_field_error(item: Any, name: str) -> NoSuchFieldError:
+    """Return the error for an item that lacks a field, with a hint."""
     return NoSuchFieldError(f"the {type(item).__name__} has no field {show(name, 80)}; {hint_for(name, item)}")
 
 

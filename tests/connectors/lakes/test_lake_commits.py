@@ -292,6 +292,19 @@ def test_deleted_chunks_refuse_a_resume_or_are_counted(lake, tmp_path, monkeypat
     assert job.rows() == ROWS[5:]
 
 
+@pytest.mark.parametrize("is_ended", [False, True])
+def test_a_chunk_that_is_cut_short_refuses_the_resume(tmp_path, monkeypatch, is_ended):
+    monkeypatch.setattr(stage, "TAIL_BYTES", 0)
+    job = Job(DeltaOutput(), tmp_path)
+    job.stop_after(2.5, None)
+    (chunk := chunks_in(tmp_path)[0]).write_bytes(chunk.read_bytes()[:-1])
+    if is_ended:  # as by a move to other shards that was killed
+        note = next(tmp_path.glob("**/notes/*"))
+        note.with_name(note.name.replace("begun", "ended")).touch()
+    with pytest.raises((RunFailedError, StateError), match="are damaged; restore that folder"):
+        job.finish(resume=True)
+
+
 def test_another_path_is_refused_while_rows_are_staged_for_the_former(tmp_path, staging):
     def graph(name):
         return paced(c.DeltaTable("out", tmp_path / name / "table"), ROWS)

@@ -69,8 +69,8 @@ def test_a_bundle_has_the_libraries_and_variables_of_a_catalog_that_it_knows_onl
     from pyiceberg.catalog import load_catalog
 
     properties = {"uri": f"sqlite:///{tmp_path}/catalog.db", "warehouse": s3.new_url(), **s3.iceberg_properties}
-    catalog = load_catalog("lake", **properties)
-    catalog.create_namespace("shop")
+    with load_catalog("lake", **properties) as catalog:
+        catalog.create_namespace("shop")
     variables = {
         f"PYICEBERG_CATALOG__LAKE__{name.upper().replace('.', '__').replace('-', '_')}": value
         for name, value in properties.items()
@@ -81,7 +81,8 @@ def test_a_bundle_has_the_libraries_and_variables_of_a_catalog_that_it_knows_onl
     assert required(tmp_path) == variables.keys()
     assert s3.secret not in said + all_text(tmp_path / "shop")
     try_it(tmp_path / "shop", said, **variables)
-    assert catalog.load_table("shop.sales").scan().to_arrow()["n"].to_pylist() == [1, 2]
+    with load_catalog("lake", **properties) as catalog:
+        assert catalog.load_table("shop.sales").scan().to_arrow()["n"].to_pylist() == [1, 2]
 
 
 def test_a_file_of_catalogs_stays_behind_with_a_warning(tmp_path):

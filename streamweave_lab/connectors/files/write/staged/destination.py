@@ -258,11 +258,9 @@ class StagedDestination:
 
     def load(self) -> None:
         """Make the spools of the restored state again, and publish its releases."""
-        saved, target = self._saved, self.target
+        saved = self._saved
         self._publisher.abort_uploads([saved.writer])
-        files = self._publisher.unpublished(saved)
-        if len(self._stage.load(saved.stage, files, target.folder, target.chunks_of(saved.writer))) < len(files):
-            raise StateError(f"{self._sink!r}: the unfinished files of {target} are damaged; start without resume=")
+        self._publisher.load(saved, self._publisher.unpublished(saved), self._stage)
         self._publish(saved)
         self._open = {file.number: file for file in saved.open}
         self._open_bytes = sum(file.size for file in saved.open)

@@ -89,6 +89,21 @@ class Publisher:
         files = [file for release in saved.ready if release.end > published for file in release.files]
         return files + (saved.open if published <= saved.released else [])
 
+    def load(self, saved: Saved, files: list[StagedFile], stage: Stage, *, may_lack: bool = False) -> list[StagedFile]:
+        """Make the spools of files again, and return those files. Raises: StateError for one that cannot be made.
+
+        With `may_lack`, a file whose chunks were deleted is left out instead.
+        """
+        target = self._target
+        loaded = stage.load(saved.stage, files, target.folder, target.chunks_of(saved.writer))
+        lacking = list(set(files).difference(loaded))
+        if lacking and (not may_lack or len(self._not_staged(saved, lacking)) < len(lacking)):
+            raise StateError(
+                f"{self._sink!r}: the rows in {target.chunks_of(saved.writer)} of {target} are damaged; restore that "
+                f"folder, or delete it and pass allow_changed=True to count them as lost"
+            )
+        return loaded
+
     def rows_gone(self, saved: Saved) -> Gone | None:
         """Return what the output lacks of the rows that a state counts."""
         target = self._target
@@ -101,14 +116,14 @@ class Publisher:
             why = f"{target} was deleted, replaced or set back"
         elif rows:
             why = target.why_gone(saved.writer, rows, done[-1].files[-1] if done else StagedFile(*saved.layout["last"]))
-        lost = sum(file.rows for file in self._not_staged(saved))
+        lost = sum(file.rows for file in self._not_staged(saved, self.unpublished(saved)))
         if why:
             return Gone(why, rows + lost)
         return Gone(f"the unfinished files of {target} were deleted", lost) if lost else None
 
-    def _not_staged(self, saved: Saved) -> list[StagedFile]:
-        """Return the unpublished files that cannot be made again."""
-        files, target = self.unpublished(saved), self._target
+    def _not_staged(self, saved: Saved, files: list[StagedFile]) -> list[StagedFile]:
+        """Return those of these files whose chunks or spools were deleted."""
+        target = self._target
         if folder := saved.stage["folder"]:
             return [file for file in files if not Path(folder, str(file.number)).exists()]
         names = target.folder.versions(target.chunks_of(saved.writer)) if files and target.folder else ()
@@ -168,7 +183,7 @@ class Publisher:
             published = target.published(saved.writer)
             later, why = ([], "") if keeps_rows else self._later_files(saved)
             stage = Stage(is_durable=True)
-            files = stage.load(saved.stage, self._to_publish(saved), target.folder, target.chunks_of(saved.writer))
+            files = self.load(saved, self._to_publish(saved), stage, may_lack=True)
             cut = [
                 self._cut(file, each, saved, stage)
                 for file in saved.open
