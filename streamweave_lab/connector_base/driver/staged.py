@@ -95,12 +95,10 @@ class Staged(AfterCommit):
         can_start_again = is_on_shard and sink._can_change_writer()
         if can_start_again and self._call_and_wait(partial(self._files.is_ahead_of, self._resumed)):
             raise WentBackError(f"{sink.name} has rows of checkpoints that the store has lost")
-        if self._has_moved:
-            self._continue_as(writer_of_line(given_up.line))
-        elif self._call_and_wait(partial(self._files.can_continue, None if is_on_shard else given_up)):
+        if not self._has_moved and self._call_and_wait(partial(self._files.can_continue, given_up)):
             self._call_and_wait(self._files.load)
         else:
-            taken = self._call_and_wait(partial(self._files.take_back, given_up))
+            taken = self._call_and_wait(partial(self._files.take_back, given_up, only_later=self._has_moved))
             if not given_up.keeps_rows:
                 tell_of_rollback(sink, taken)
             elif unreplayable_sources and sink._removes_rows():

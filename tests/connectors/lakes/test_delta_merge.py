@@ -99,6 +99,11 @@ def test_omitted_values_stay_through_changed_keys_deletions_and_commits(tmp_path
     assert by_id(DELTA.read(tmp_path)) == expected
 
 
+def test_an_insert_replaces_the_whole_row_and_keeps_no_value_that_it_omits(tmp_path):
+    follow(tmp_path, [(None, {"id": 1, "a": 1}), (None, {"id": 1})])
+    assert DELTA.read(tmp_path) == [{"id": 1}]
+
+
 def test_changes_add_columns_and_may_begin_with_a_deletion(tmp_path):
     changes = [({"id": 9}, None), (None, {"id": 1, "a": 1}), ({"id": 8}, None), (None, {"id": 2, "a": 2, "b": "new"})]
     for max_seconds in (0.5, 100):

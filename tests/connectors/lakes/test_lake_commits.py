@@ -290,6 +290,7 @@ def test_deleted_chunks_refuse_a_resume_or_are_counted(lake, tmp_path, monkeypat
     run = job.finish(resume=True, allow_changed=True)
     assert [(loss.place, loss.items) for loss in run.status().losses] == [("out", 5)]
     assert job.rows() == ROWS[5:]
+    assert chunks_in(tmp_path) == []
 
 
 @pytest.mark.parametrize("is_ended", [False, True])
@@ -321,6 +322,7 @@ def test_another_path_is_refused_while_rows_are_staged_for_the_former(tmp_path, 
         await asyncio.sleep(2.5)
         await run.suspend()
         assert [(loss.place, loss.items) for loss in run.status().losses] == [("out", 3)]
+        assert "has lost 3 rows" in said(run, "sink.rows_lost")[0]
         await graph("c").start(store=store, resume=True).done()
 
     run_virtual(main())
@@ -344,6 +346,38 @@ def test_going_back_cuts_files_at_the_savepoint_and_keeps_the_rows_of_others(lak
         job.finish(resume=True)
         assert job.rows() == ROWS + others
     assert chunks_in(tmp_path) == []
+
+
+@pytest.mark.parametrize("last", ["a", "b"])
+def test_going_back_to_before_a_change_of_the_path_removes_the_later_rows(tmp_path, last):
+    def graph(name):
+        return paced(c.DeltaTable("out", tmp_path / name / "table", max_seconds=0.2), ROWS)
+
+    async def main():
+        run = graph("a").start(store=(store := tmp_path / "state.db"))
+        await asyncio.sleep(2.5)
+        await run.savepoint("good")
+        await run.suspend()
+        run = graph("b").start(store=store, resume=True)
+        await asyncio.sleep(2.5)
+        await run.suspend()
+        for resume in (True, "good"):
+            await graph(last).start(store=store, resume=resume).done()
+
+    run_virtual(main())
+    assert by_id(DeltaOutput().read(tmp_path / last)) == (ROWS if last == "a" else ROWS[3:])
+
+
+def test_a_new_writer_without_a_store_counts_only_its_own_rows_as_dropped(tmp_path):
+    async def main():
+        for name, resume in (("a", False), ("b", True)):
+            run = paced(c.DeltaTable("out", tmp_path / name), ROWS).start(resume=resume)
+            await asyncio.sleep(2.5)
+        await run.stop()
+        return [loss.items for loss in run.status().losses], run["rows"].position
+
+    losses, position = run_virtual(main())
+    assert losses == [position - 3]
 
 
 def test_going_back_to_rows_that_are_still_staged_survives_a_resume_in_between(lake, tmp_path, staging):

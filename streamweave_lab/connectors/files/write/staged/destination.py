@@ -249,12 +249,12 @@ class StagedDestination:
         """Remove what killed runs have left of their uploads."""
         self._publisher.abort_uploads({note.writer for note in self.target.notes.all if note.run != self._run})
 
-    def can_continue(self, given_up: GivenUp | None) -> bool:
-        """Return whether the restored writer can go on: nobody has ended it or followed it, and it is not ahead."""
+    def can_continue(self, given_up: GivenUp) -> bool:
+        """Return whether the restored writer can go on: nobody has ended or followed it, and it is not ahead."""
         saved, target = self._saved, self.target
         target.look()
-        has_successors = given_up is not None and given_up.later(target.notes.writers)
-        return not (has_successors or target.notes.of(saved.writer, "ended") or self._publisher.is_ahead_of(saved))
+        is_over = given_up.later(target.notes.writers) or target.notes.of(saved.writer, "ended")
+        return not (is_over or self._publisher.is_ahead_of(saved))
 
     def load(self) -> None:
         """Make the spools of the restored state again, and publish its releases."""
@@ -351,6 +351,6 @@ class StagedDestination:
         """Raise StateError if `take_back` would have to keep rows."""
         self._publisher.check_taking_back(given_up)
 
-    def take_back(self, given_up: GivenUp) -> TakenBack:
-        """Bring the output to an older state."""
-        return self._publisher.take_back(given_up)
+    def take_back(self, given_up: GivenUp, *, only_later: bool = False) -> TakenBack:
+        """Bring the output to an older state. With `only_later`, that state's own rows are in another place."""
+        return self._publisher.take_back(given_up, only_later=only_later)

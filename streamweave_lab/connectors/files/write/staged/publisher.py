@@ -144,9 +144,12 @@ class Publisher:
                     f"twice"
                 )
 
-    def take_back(self, given_up: GivenUp) -> TakenBack:
-        """Settle the writers of an older state, and all that have continued them."""
-        results = [self.settle(saved, keeps_rows=given_up.keeps_rows) for saved in self._states_after(given_up)]
+    def take_back(self, given_up: GivenUp, *, only_later: bool) -> TakenBack:
+        """Settle all writers that have continued an older state; and its own, unless `only_later`."""
+        states = [
+            saved for saved in self._states_after(given_up) if not (only_later and saved.writer in given_up.writers)
+        ]
+        results = [self.settle(saved, keeps_rows=given_up.keeps_rows) for saved in states]
         return TakenBack(sum(each.rows for each in results), [why for each in results for why in each.kept])
 
     def _states_after(self, given_up: GivenUp) -> list[Saved]:
