@@ -151,7 +151,7 @@ def test_a_thousand_partitions_need_few_requests():
             requests.append(folder)
             return []
 
-        find = ls
+        find = isdir = ls
 
     assert remote_table_around(Store(), "bucket/a", [f"bucket/a/day={day}" for day in range(1000)]) is None
     assert requests == ["bucket/a", "bucket/_delta_log", "bucket/metadata"]
