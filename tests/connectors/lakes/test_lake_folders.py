@@ -109,7 +109,7 @@ def test_an_iceberg_table_leads_to_a_scan(tmp_path, path):
         catalog.create_namespace("shop")
         (table := catalog.create_table("shop.sales", ROWS.schema)).append(ROWS)
     with pytest.raises(RunFailedError, match=r"Iceberg table .*sales, .*pyiceberg.*sw\.Replay"):
-        read(c.Parquet("rows", Path.from_uri(table.location()) / path))
+        read(c.Parquet("rows", Path(table.location().removeprefix("file://")) / path))
     assert read(sw.Replay("rows", table.scan().to_arrow())) == ROWS.to_pylist()
 
 
