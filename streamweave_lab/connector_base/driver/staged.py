@@ -186,5 +186,5 @@ class Staged(AfterCommit):
         return None
 
     def waiting_since(self, began: float) -> float:
-        """Return since when the store has not answered. Making and uploading a large file is no wait."""
+        """Return since when the store has not answered. Time spent on a large file does not count."""
         return float(self._files.target.waiting_since)

@@ -21,8 +21,8 @@ from uuid import uuid4
 from pydantic import SecretStr
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.config.secrets import SHORTEST, revealed, secrets_in, with_masks
-from streamweave_lab.connectors.files.urls import Url, is_url
+from streamweave_lab.config.secrets import SHORTEST, secrets_in, with_masks
+from streamweave_lab.connectors.files.urls import Url, is_url, plain_options
 from streamweave_lab.errors import AwayError, GraphError, ServerError
 from streamweave_lab.extras import needing
 from streamweave_lab.masking.hiding import hide_undeclared
@@ -95,11 +95,6 @@ def keep_secret(node: Any, options: dict[str, Any]) -> None:
         node._arguments = positional, keywords | {"storage_options": options}
 
 
-def plain_options(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the result of `with_secrets` as libraries need it."""
-    return {name: plain_options(each) if isinstance(each, dict) else revealed(each) for name, each in options.items()}
-
-
 def masked(error: BaseException, options: object) -> str:
     """Return the first line of a library's error, without queries and the secrets in `options` or the environment."""
     text = hide_undeclared(with_masks(str(error), map(str, secrets_in(options)), SHORTEST))
@@ -134,10 +129,10 @@ class ObjectFolder:
         self._system: Any = None
         self._root = self.url.rpartition("://")[2]
         with needing(f"access to {Url(text)}", "s3" if self.is_s3 else "folders"):
-            import fsspec  # noqa: F401
+            import fsspec  # noqa: F401 - only to say at once that it is missing
 
             if self.is_s3:
-                import s3fs  # noqa: F401
+                import s3fs  # noqa: F401 - only to say at once that it is missing
         if not self.is_local:
             self._check_url()
 

@@ -21,9 +21,7 @@ from threading import Event
 from typing import IO, TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import unquote
 
-from pydantic import SecretStr
-
-from streamweave_lab.config.secrets import with_masks
+from streamweave_lab.config.secrets import revealed, with_masks
 from streamweave_lab.connectors.files.compression import SIGNATURE_BYTES, compression_of, is_hidden
 from streamweave_lab.connectors.files.lake_folders import LakeFolder, remote_table_around
 from streamweave_lab.connectors.files.web.errors import DownloadError
@@ -211,7 +209,7 @@ class Url:
         from streamweave_lab.connectors.files.web.client import Client
         from streamweave_lab.connectors.files.web.download import Download
 
-        options = _revealed(self._options)
+        options = plain_options(self._options)
         seconds = options.pop("retry_seconds", RETRY_SECONDS)
         retries = Retries(seconds, hooks.stop, lambda message: hooks.warn("source.retrying", f"{self}: {message}"))
         with (
@@ -236,7 +234,7 @@ class Url:
         """Return fsspec's file system, with its cached listings cleared, and the path in it."""
         import fsspec
 
-        text, options = self._text, _revealed(self._options)
+        text, options = self._text, plain_options(self._options)
         retry_options = {"retry_seconds": options.pop("retry_seconds", RETRY_SECONDS)}
         if on_web := _WEB_ARCHIVE.fullmatch(text):
             text, address, scheme = on_web.groups()
@@ -307,7 +305,7 @@ class Url:
         message = _QUERY.sub(r"\1", _USER_INFO.sub("", message.replace(self._text, self._shown)))
         in_url = [part for user in _USER_INFO.findall(self._text) for part in re.split("[:/@?#]", user)]
         in_url += [pair.split("=", 1)[-1] for _, query in _QUERY.findall(self._text) for pair in query[1:].split("&")]
-        secrets = {*in_url, *map(unquote, in_url), *_strings_in(_revealed(self._options))}
+        secrets = {*in_url, *map(unquote, in_url), *_strings_in(plain_options(self._options))}
         return with_masks(message, secrets, _SHORTEST_SECRET)
 
 
@@ -344,11 +342,11 @@ def _depth(pattern: str) -> int | None:
     return None if "**" in pattern else pattern.count("/") + 1
 
 
-def _revealed(value: Any) -> Any:
-    """Return options with each SecretStr replaced by its plain text."""
-    if isinstance(value, Mapping):
-        return {name: _revealed(each) for name, each in value.items()}
-    return value.get_secret_value() if isinstance(value, SecretStr) else value
+def plain_options(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return nested options with the real value of each secret, as libraries need them."""
+    return {
+        name: plain_options(each) if isinstance(each, Mapping) else revealed(each) for name, each in options.items()
+    }
 
 
 def _strings_in(value: Any) -> Iterator[str]:

@@ -8,7 +8,8 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.connector_base.output_paths import url_in
-from streamweave_lab.connectors.files.objects import ObjectFolder, plain_options, s3fs_options
+from streamweave_lab.connectors.files.objects import ObjectFolder, s3fs_options
+from streamweave_lab.connectors.files.urls import plain_options
 from streamweave_lab.connectors.lakes.library_calls import LibraryCalls
 from streamweave_lab.extras import needing
 
@@ -28,8 +29,8 @@ class DeltaPlace:
 
     def __init__(self, path: str | os.PathLike[str], storage_options: Mapping[str, Any] | None = None) -> None:
         with needing("a Delta table", "delta"):
-            import deltalake  # noqa: F401
-            import pyarrow  # noqa: F401
+            import deltalake  # noqa: F401 - only to say at once that it is missing
+            import pyarrow  # noqa: F401 - only to say at once that it is missing
         self.folder = ObjectFolder(url_in(path) or path, storage_options)
         self.calls = LibraryCalls(f"the Delta table {self}", {})
 

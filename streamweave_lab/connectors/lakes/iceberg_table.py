@@ -8,7 +8,8 @@ from functools import partial
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Self
 
-from streamweave_lab.connectors.files.objects import S3_VARIABLES, ObjectFolder, plain_options, with_secrets
+from streamweave_lab.connectors.files.objects import S3_VARIABLES, ObjectFolder, with_secrets
+from streamweave_lab.connectors.files.urls import plain_options
 from streamweave_lab.connectors.lakes.lake_sink import LakeMode, LakeSink
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
@@ -60,8 +61,8 @@ class IcebergTable(LakeSink):
     ) -> None:
         super().__init__(name, schema, mode, max_bytes, max_seconds, partition_by)
         with needing("IcebergTable", "iceberg"):
-            import fsspec  # noqa: F401
-            import pyarrow  # noqa: F401
+            import fsspec  # noqa: F401 - only to say at once that it is missing
+            import pyarrow  # noqa: F401 - only to say at once that it is missing
             from pyiceberg.catalog import Catalog
         if not isinstance(catalog, Catalog | Mapping | str | CatalogSettings):
             raise GraphError(

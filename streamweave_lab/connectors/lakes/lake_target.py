@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.lakes.lake_sink import LakeSink
 
 Entry = TypeVar("Entry")
-"""What a table's log has about a data file."""
+"""The record of a data file in a table's log."""
 _LONGEST_FOLDER = 200
 
 

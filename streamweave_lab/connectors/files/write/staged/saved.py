@@ -1,4 +1,4 @@
-"""What a checkpoint has of a sink that stages its files, and the names that these files get.
+"""The saved state of a sink that stages its files, and the names of those files.
 
 A *writer* is the sink in one run, or on one shard; see `connector_base/lineage.py`. It numbers its files from 1.
 """

@@ -18,7 +18,7 @@ from streamweave_lab.graph.fields.fields import field_reader
 
 
 class Change(NamedTuple):
-    """What a writer changes in a target in one step."""
+    """The files that a writer adds and removes in one step."""
 
     run: str
     writer: str
