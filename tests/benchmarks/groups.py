@@ -22,6 +22,7 @@ MODULES = (
     "cluster_profile",
     "cluster_at_rest",
     "ordinary_jobs",
+    "two_workers",
     "memory",
     "console",
     "widgets",

@@ -8,6 +8,7 @@ import statistics
 import subprocess
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
@@ -17,6 +18,7 @@ T = TypeVar("T")
 REPOSITORY = Path(__file__).parents[2]
 QUICK = "BENCHMARKS_QUICK"
 """The environment variable by which `--quick` reaches every process."""
+_SET_CHILD_SUBREAPER = 36
 
 
 def sized(full: T, *, quick: T) -> T:
@@ -95,6 +97,23 @@ def alone(module: str, *args: object) -> dict[str, Any]:
         raise RuntimeError(f"{' '.join(command[1:])} failed:\n{done.stderr[-2000:]}")
     found: dict[str, Any] = json.loads(done.stdout.strip().splitlines()[-1])
     return found
+
+
+def alone_with_cost(module: str, *args: object) -> dict[str, Any]:
+    """Return what `alone` does, the processor time of all its processes, and the memory of the largest.
+
+    This needs Linux, and a process that has had no other children.
+    """
+    import ctypes
+    import resource
+
+    ctypes.CDLL(None).prctl(_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # so that workers count who outlive their parent
+    found = alone(module, *args)
+    with suppress(ChildProcessError):
+        while True:
+            os.wait()
+    used = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return found | {"used": used.ru_utime + used.ru_stime, "megabytes": used.ru_maxrss / 1000}
 
 
 def answer(found: dict[str, Any]) -> None:

@@ -11,10 +11,7 @@ keys of `JOBS` and `PLACES`. It writes its input into the folder once. With `run
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import json
-import os
-import resource
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -29,7 +26,7 @@ from typing import Any
 import streamweave_lab as sw
 from streamweave_lab.connectors import CSV, Lines
 from tests.benchmarks.columns import shop_jobs, table_jobs
-from tests.benchmarks.report import Result, alone, answer, median, sized, told
+from tests.benchmarks.report import Result, alone, alone_with_cost, answer, median, sized, told
 from tests.benchmarks.throughput.workloads import _zipf, itself, one_more, words
 
 ROWS = sized(4_000_000, quick=400_000)
@@ -45,7 +42,6 @@ JOBS |= {f"{job}-days": (f"{title}, files that follow each other", bar) for job,
 """The title of each job, and how many times the processor time of one loop it may take."""
 PLACES = {"loop": "one loop", "sqlite": "two workers and SQLite", "postgres": "two workers and PostgreSQL"}
 _WORDS_IN_A_LINE = 12
-_SET_CHILD_SUBREAPER = 36
 
 
 def input_of(root: Path, job: str, rows: int) -> Path:
@@ -139,17 +135,6 @@ async def _run(folder: Path, job: str, place: str) -> dict[str, float]:
     return found
 
 
-def _cost_of_run(root: Path, job: str, place: str, rows: int) -> dict[str, float]:
-    """Run a job in another process. Return its seconds, the processor time of all, and the largest one's memory."""
-    ctypes.CDLL(None).prctl(_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # so that workers count who outlive their parent
-    found = alone("ordinary_jobs", "run", root, job, place, rows)
-    with suppress(ChildProcessError):
-        while True:
-            os.wait()
-    used = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return found | {"used": used.ru_utime + used.ru_stime, "megabytes": used.ru_maxrss / 1000}
-
-
 def cost_of(root: Path, job: str, place: str, rows: int = ROWS) -> dict[str, float]:
     """Return the µs of processor time for a row, the seconds with and without start-up, and the memory."""
     told(f"{JOBS[job][0]}: {place}")
@@ -210,8 +195,10 @@ def measure(rounds: int) -> list[Result]:
 
 
 def _main(verb: str, root: str, job: str, place: str, rows: str = str(ROWS)) -> dict[str, float]:
-    if verb in ("show", "cost"):
-        return (cost_of if verb == "show" else _cost_of_run)(Path(root), job, place, int(rows))
+    if verb == "show":
+        return cost_of(Path(root), job, place, int(rows))
+    if verb == "cost":
+        return alone_with_cost("ordinary_jobs", "run", root, job, place, rows)
     folder = input_of(Path(root), job, int(rows))
     if verb == "write":
         return {}
