@@ -3,7 +3,7 @@
 Each shard (a copy of the graph for some of the keys) is one long-running Dask task (`submit`), which Dask starts
 elsewhere if its worker dies. Everything else, such as a heartbeat, is a direct call of a function in one worker
 (`call`). `DaskWorkers` serves the option `cluster=`, and `OwnWorkers` serves `workers=`. Only this file,
-local_workers.py and owner_only.py import Dask.
+local_cluster.py and owner_only.py import Dask.
 """
 
 from __future__ import annotations
@@ -11,8 +11,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import warnings
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from inspect import isawaitable
 from typing import Any
 from uuid import uuid4
@@ -168,16 +169,16 @@ class DaskWorkers:
 class OwnWorkers(DaskWorkers):
     """Workers of this machine that belong to one run. They are started again if their scheduler dies."""
 
-    def __init__(self, number: int) -> None:
+    def __init__(self, number: int, modules: Sequence[str] = ()) -> None:
         super().__init__(address="")  # `connect` sets it
-        self._worker_count = number
+        self._start_processes = partial(LocalWorkers, number, modules)
         self._processes: LocalWorkers | None = None
 
     async def connect(self) -> None:
         """Start the workers unless they are there, and connect to them. Raises: StreamweaveError."""
         if self._processes is None or not self._processes.is_alive:
             await self.close()
-            self._processes = LocalWorkers(self._worker_count)
+            self._processes = self._start_processes()
         self.address = await asyncio.to_thread(self._processes.address)
         await super().connect()
 

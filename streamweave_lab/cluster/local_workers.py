@@ -1,54 +1,60 @@
 """Start the Dask scheduler and the worker processes of `graph.start(workers=n)`.
 
-`LocalWorkers`, in the user's process, runs this very module as a child process. There `main` starts a Dask cluster,
-prints its address, and waits. The cluster ends when the child's standard input is closed, which also happens if the
-user's process dies. The child has a session of its own, so that interrupting a notebook does not end the workers.
+`LocalWorkers`, in the user's process, runs `local_cluster.py` as a child process. The child has a session of its own,
+so that interrupting a notebook does not end the workers.
 """
 
 from __future__ import annotations
 
 import json
-import logging
 import os
 import subprocess
 import sys
 import threading
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from streamweave_lab.errors import StreamweaveError
+from streamweave_lab.graph.code.origins import is_package_module
+from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.on_columns import GivesColumns
 from streamweave_lab.installation import PACKAGE_FOLDER
-from streamweave_lab.operators.map_process import own_modules_first
 
 _PACKAGE_PARENT = str(PACKAGE_FOLDER.parent)
 """The folder that has this package. It leads the child's PYTHONPATH, so that the child imports the same code."""
-_SETTINGS = {
-    # Otherwise a worker that is still down 15 s after its death is never replaced.
-    "distributed.deploy.lost-worker-timeout": "36500d",
-    # Nobody looks at Dask's own measurements, which cost processor time.
-    "distributed.worker.profile.enabled": False,
-    "distributed.admin.tick.interval": "500ms",
-    "distributed.admin.system-monitor.interval": "5s",
-    # With this variable, glibc returns each large array to the system, and the next one pays for its page faults.
-    "distributed.nanny.pre-spawn-environ.MALLOC_TRIM_THRESHOLD_": None,
-    # Other users of the machine can reach HTTP, and Dask's other routes show logs and tasks.
-    "distributed.scheduler.http.routes": ["distributed.http.health"],
-    "distributed.worker.http.routes": ["distributed.http.health"],
+_DEFAULT_VARIABLES = {
+    # Libraries start no threads of their own: the other cores have workers too, and threads make a fork unsafe.
+    "OMP_NUM_THREADS": "1",
+    "MKL_NUM_THREADS": "1",
+    "OPENBLAS_NUM_THREADS": "1",
+    "JE_ARROW_MALLOC_CONF": "background_thread:false",
+    "PYTHONHASHSEED": "6640",  # as on all workers of Dask, so that a user's `hash` is the same after a resume
 }
+_FOR_COLUMNS = ("streamweave_lab.engine.core.columns.runners", "streamweave_lab.cluster.exchange.on_columns")
+
+
+def modules_for(graph: Graph) -> list[str]:
+    """Return modules of this package that each worker will need for a graph. The user's are left to the workers."""
+    modules = sorted(filter(is_package_module, {type(node).__module__ for node in graph}))
+    has_tables = any(isinstance(node, GivesColumns) and node._is_table() for node in graph)
+    return [*modules, *_FOR_COLUMNS] if has_tables else modules
 
 
 class LocalWorkers:
     """A scheduler with `number` workers, in a process of their own."""
 
-    def __init__(self, number: int) -> None:
-        self._process = subprocess.Popen(  # noqa: S603 - this very module
+    def __init__(self, number: int, modules: Sequence[str] = ()) -> None:
+        """`modules` are those that every worker will need. They are imported only once, and must start no threads."""
+        self._process = subprocess.Popen(  # noqa: S603 - a module of this package
             [
                 sys.executable,
                 "-P",  # keeps the working directory out of sys.path
                 "-m",
-                __name__,
+                "streamweave_lab.cluster.local_cluster",
                 str(number),
                 json.dumps([path or str(Path.cwd()) for path in sys.path]),  # "" is the working directory
+                json.dumps(modules),
             ],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -56,7 +62,8 @@ class LocalWorkers:
             # Ctrl-C in the terminal must not reach the workers, which are needed to finish the items in flight.
             start_new_session=True,
             creationflags=getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0),
-            env=os.environ
+            env=_DEFAULT_VARIABLES
+            | os.environ
             | {"PYTHONPATH": os.pathsep.join(filter(None, (_PACKAGE_PARENT, os.environ.get("PYTHONPATH"))))},
         )
         self._address = ""
@@ -92,40 +99,3 @@ class LocalWorkers:
         with suppress(OSError):
             self._process.stdin.close()
         threading.Thread(target=self._process.wait, name="end of the workers", daemon=True).start()
-
-
-def main() -> None:
-    """Run the workers until the standard input is closed."""
-    # Keep the pipe for the address, and send all other output to standard error. Nobody reads the pipe after the
-    # address, so a node that prints would block on it.
-    address_pipe = os.fdopen(os.dup(1), "w")
-    os.dup2(2, 1)
-    import dask
-    from distributed import LocalCluster
-
-    from streamweave_lab.cluster import owner_only
-    from streamweave_lab.cluster.dask import configure
-
-    sys.path[:] = own_modules_first(json.loads(sys.argv[2]))  # the workers take it over from this process
-    configure()
-    dask.config.set(_SETTINGS)
-    # What happens to workers is an event of the run. Here it would be printed among the outputs of a notebook.
-    logging.getLogger("distributed").setLevel(logging.CRITICAL)
-    with LocalCluster(
-        n_workers=int(sys.argv[1]),
-        threads_per_worker=1,
-        host="127.0.0.1",
-        protocol=owner_only.SCHEME if owner_only.IS_AVAILABLE else None,
-        dashboard_address="127.0.0.1:0",
-        scheduler_kwargs={"dashboard": False},
-        memory_limit=0,  # no limit
-        silence_logs=logging.CRITICAL,
-        preload=["streamweave_lab.cluster.worker", owner_only.__name__],
-    ) as cluster:
-        with suppress(BrokenPipeError), address_pipe:
-            address_pipe.write(f"{cluster.scheduler_address}\n")
-        sys.stdin.read()
-
-
-if __name__ == "__main__":
-    main()

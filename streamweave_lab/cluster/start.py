@@ -20,6 +20,7 @@ from typing import Any
 from streamweave_lab.cluster.cluster_run import ClusterRun
 from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 from streamweave_lab.cluster.find_scheduler import Cluster, Scheduler, scheduler_in
+from streamweave_lab.cluster.local_workers import modules_for
 from streamweave_lab.cluster.messages import Job
 from streamweave_lab.cluster.plan.order import show_order_warning
 from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS, SpreadPlan, plan_spread
@@ -91,7 +92,7 @@ def start_on_workers(
         allow_changed=allow_changed,
         has_temporary_store=store is None,
     )
-    pool = OwnWorkers(workers or 1) if scheduler is None else DaskWorkers(*scheduler)
+    pool = OwnWorkers(workers or 1, modules_for(graph)) if scheduler is None else DaskWorkers(*scheduler)
     coordinator = Coordinator(job, pool, beginning, is_shared=cluster is not None, may_stand_by=standby)
     # Important events become warnings if nothing else shows them.
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))

@@ -23,13 +23,12 @@ import traceback
 from contextlib import contextmanager, suppress
 from functools import cache, partial
 from importlib import import_module
-from multiprocessing import forkserver, util
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
 
 IMPORTED = ("numpy", "pandas", "pyarrow", "streamweave_lab.cluster.dask", "distributed.http.health")
-# Dask gives these to its workers, and the libraries read them when they are imported.
+# `LocalWorkers` gives these to its processes, and the libraries read them when they are imported.
 ONE_THREAD = {"OMP_NUM_THREADS": "1", "MKL_NUM_THREADS": "1", "OPENBLAS_NUM_THREADS": "1"}
 
 
@@ -133,25 +132,7 @@ def _be_scheduler(orders, files, arguments, environment, folder):
     os.environ.update(environment | ONE_THREAD)
     sys.argv[:] = arguments
     dask.config.refresh()
-    dask.config.set({"distributed.worker.multiprocessing-method": "forkserver"})
-    # Fork the server that makes the workers now, while this process has no threads.
-    forkserver.set_forkserver_preload([])
-    with patch.object(util, "spawnv_passfds", _fork_helper):
-        forkserver.ensure_running()
     import_module(arguments[0]).main()
-
-
-def _fork_helper(_python, command, files):
-    """Run a program `python -c` of multiprocessing in a fork that has only the given files."""
-
-    def work():
-        for file in {int(each.name) for each in Path("/proc/self/fd").iterdir()} - {0, 1, 2, *files}:
-            with suppress(OSError):  # that of the listing is closed by now
-                os.close(file)
-        os.dup2(2, 1)
-        exec(command[-1], {})
-
-    return _fork(work)
 
 
 if __name__ == "__main__":

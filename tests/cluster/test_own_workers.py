@@ -38,21 +38,21 @@ def workers():
 
 @pytest.fixture(scope="module")
 def addresses(workers):
-    """Those of the scheduler, the worker and its nanny, as the owner's plain Client learns them."""
+    """Those of the scheduler and the worker, as the owner's plain Client learns them."""
     with Client(workers.address(), set_as_default=False) as client:
         assert client.submit(os.getuid).result(60) == os.getuid()
-        ((worker, about),) = client.scheduler_info()["workers"].items()
-    return [workers.address(), worker, about["nanny"]]
+        (worker,) = client.scheduler_info()["workers"]
+    return [workers.address(), worker]
 
 
 @pytest.mark.skipif(os.name != "posix" or os.geteuid() != 0, reason="only root can start a process of another user")
-def test_another_user_gets_no_answer_from_the_scheduler_a_worker_or_its_nanny(addresses):
+def test_another_user_gets_no_answer_from_the_scheduler_or_a_worker(addresses):
     def bytes_received(program):
         command = [sys.executable, "-S", "-c", program, *addresses]
         return subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout.split()
 
-    assert bytes_received(ANOTHER_USER) == ["0", "0", "0"]
-    assert bytes_received(ANOTHER_USER.replace("os.setuid(65534)", "")) == ["1", "1", "1"]
+    assert bytes_received(ANOTHER_USER) == ["0", "0"]
+    assert bytes_received(ANOTHER_USER.replace("os.setuid(65534)", "")) == ["1", "1"]
 
 
 def test_a_client_of_another_user_is_told_whose_workers_these_are(workers, monkeypatch):

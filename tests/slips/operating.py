@@ -159,7 +159,7 @@ class WorkerInThisProcess:
 
     address = "here"
 
-    def __init__(self, _number):
+    def __init__(self, *_):
         pass
 
     async def connect(self):
