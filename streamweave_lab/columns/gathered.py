@@ -50,7 +50,7 @@ class GatheredBlock(Block):
         super().__init__(
             sum(map(len, parts)), partial(_column, parts), names=parts[0].names, cells=partial(_cells, parts)
         )
-        self.settled = parts[0].block.settled
+        self.settled = [*dict.fromkeys(name for part in parts for name in part.block.settled)]
         self._parts = parts
 
     def _make_vector(self, name: str) -> Vector:

@@ -84,6 +84,10 @@ class TakesColumns(OnColumns):
         """Return the ports by which it may send columns."""
         return ("out",) if facts_of(cast(Any, self)).passes_fields else ()
 
+    def _fields_needed_on(self, port: str) -> frozenset[str] | str:
+        """Return the `_fields_needed` of one input."""
+        return self._fields_needed()
+
     def _fields_needed(self) -> frozenset[str] | str:
         """Return the set of fields that this step reads. If it needs rows, return the reason instead, as a clause."""
         facts = facts_of(cast(Any, self))
@@ -97,6 +101,10 @@ class TakesColumns(OnColumns):
     def _take_columns(self, columns: Any, times: Any) -> None:
         """Do with columns exactly what `on_batch` does with their rows. Raises: NeedsRows."""
         raise NotImplementedError
+
+    def _take_columns_on(self, port: str, columns: Any, times: Any) -> None:
+        """Do what `_take_columns` does. A node with several inputs overrides this instead."""
+        self._take_columns(columns, times)
 
 
 def split_for_retry(batch: Batch) -> list[Batch]:

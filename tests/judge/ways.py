@@ -37,6 +37,9 @@ from streamweave_lab import col
 FEWEST_ROWS = (
     "connectors.formats.csv.blocks.FEWEST_ROWS",
     "connectors.files.read.columnar.blocks._FEWEST_ROWS",
+    "operators.combining.matching.buffering.FEWEST_ROWS",
+    "operators.combining.sorting._FEWEST_ROWS",
+    "engine.core.columns.stamps._FEWEST_SORTED",
     "operators.windows.on_columns.few_rows.FEWEST_ROWS",
     "operators.windows.on_columns.few_rows.FEWEST_COPIES",
     "operators.windows.on_columns.sliding._ROWS_OF_A_PANE",

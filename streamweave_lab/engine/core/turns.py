@@ -31,6 +31,7 @@ from streamweave_lab.engine.core.event_time import downtime
 from streamweave_lab.engine.core.event_time.item_watermarks import ItemWatermarks
 from streamweave_lab.engine.core.event_time.spared_cuts import may_spare_cuts, sorting_by_row
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
+from streamweave_lab.engine.core.event_time.stretches import Stretches, may_send_stretches
 from streamweave_lab.engine.core.event_time.watermarks import Frontier, has_own_source, judge_by_row
 from streamweave_lab.engine.core.failures.clean_ups import CleanUps
 from streamweave_lab.engine.core.failures.restarts import Failing, Restarts, Supervisor
@@ -166,6 +167,7 @@ class Core(BarrierTracker):
         """Says which nodes get whole columns instead of rows."""
         self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]
         self._finish_wiring()
+        self._stretches = Stretches(self.sources) if batch_size and may_send_stretches(self.runners) else None
 
         self._source_mask = (1 << len(self.sources)) - 1
         self._plain = sum(runner.bit for runner in self.runners if type(runner) is NodeRunner and len(runner.ins) == 1)
@@ -508,8 +510,14 @@ class Core(BarrierTracker):
 
     def _next_source(self, runnable: int) -> NodeRunner:
         """Return the source whose turn it is. They take turns, so that none starves the others."""
+        stretches, last = self._stretches, self.sources[self._last_source]
+        if stretches and runnable & last.bit and stretches.goes_on(last):
+            return last
         after_last = runnable >> (self._last_source + 1) << (self._last_source + 1)  # without the bits up to it
         candidates = after_last or runnable
         lowest_bit = candidates & -candidates
         self._last_source = lowest_bit.bit_length() - 1
-        return self.runners[self._last_source]
+        source = self.sources[self._last_source]
+        if stretches:
+            stretches.begin(source)
+        return source

@@ -4,9 +4,10 @@ Items arrive on the port `in`, and rows on `table`. The node keeps the current r
 arrival, it uses rows and items at once. By event time, both wait in heaps until the frontier (the event time before
 which no more are expected) has passed them, and are then processed in the order of time.
 
-`HoldingNode` tracks the frontier as `_reached` and calls `_advance_to`, `JoiningNode` provides the matching of keys
+`HoldingNode` tracks the frontier as `_reached` and calls `_advance_to`, `BufferingJoin` provides the matching of keys
 (`_join_keys`) and the rows of `flat=True`, and `ExpiringNode` the table of keys and `expire_after`. To "touch" a key is
-to note that it was used, for that option and for the next checkpoint.
+to note that it was used, for that option and for the next checkpoint. While the node works on columns,
+`on_columns/as_of.py` takes the place of the heaps.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from functools import partial
 from heapq import heappop, heappush
 from operator import itemgetter
 from types import CoroutineType
-from typing import Any, Generic
+from typing import TYPE_CHECKING, Any, Generic
 
 from typing_extensions import TypeVar
 
@@ -44,9 +45,9 @@ from streamweave_lab.operators.combining.holding import (
     warn_of_no_effect,
 )
 from streamweave_lab.operators.combining.matching.answered import Answered
-from streamweave_lab.operators.combining.matching.flat_rows import fields_of_all, saved_fields
+from streamweave_lab.operators.combining.matching.buffering import BufferingJoin, Entry
+from streamweave_lab.operators.combining.matching.flat_rows import FlatRows, fields_of_all, saved_fields
 from streamweave_lab.operators.combining.matching.keys import rekeyed
-from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.contents.facts import Held, Item
 from streamweave_lab.operators.contents.slices import chunks_of
 from streamweave_lab.operators.function_base import check_value
@@ -57,10 +58,13 @@ from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.exact_time import plus
 from streamweave_lab.operators.windows.late_rule import report_partly_late
 
+if TYPE_CHECKING:
+    from streamweave_lab.operators.combining.on_columns.held import HeldColumns
+
 R_contra = TypeVar("R_contra", contravariant=True, bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
 
-Entry = tuple[float, int, Any, Any]
+_Waiting = tuple[float, int, Any, Any]
 """Event time in seconds, a number that keeps items with equal times in their order, key, item or row."""
 
 _ITEMS_PER_TURN = 100
@@ -70,7 +74,7 @@ _USE_LOOKUP = "for a table without times, use sw.Lookup(name, table, on=…) ins
 
 
 class Enrich(
-    Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, TakesChanges, Generic[I_contra, R_contra, O_co]
+    Step[I_contra, O_co], BufferingJoin, ExpiringNode, HoldingNode, TakesChanges, Generic[I_contra, R_contra, O_co]
 ):
     """Sends `how(item, row)` for every item, where `row` is the last row of its key from the port `table`.
 
@@ -211,12 +215,6 @@ class Enrich(
         """Behind a Table: all its rows, each with its event time."""
         self._waiting_until: dict[Any, float] = {}
         """For each of those rows that has changes in `_rows`: the time of the last one."""
-        self._items: list[Entry] = []
-        """A heap of the items that wait for the frontier."""
-        self._rows: list[Entry] = []
-        """A heap of the rows that wait for the frontier."""
-        self._number = 0
-        """The number for the next Entry."""
         self._answered = Answered()
         """The latest event time for which each key was looked up, to notice rows that come too late.
 
@@ -228,7 +226,33 @@ class Enrich(
         self._combine: Any = self._flat_rows.row if self._flat_rows else self._how
         """Makes the result of an item and its row. `_flat_rows` is None unless `flat=True`."""
 
-    def on_batch(self, port: str, batch: Batch) -> None:
+    def _forget_rows(self) -> None:
+        self._items: list[_Waiting] = []
+        """A heap of the items that wait for the frontier."""
+        self._rows: list[_Waiting] = []
+        """A heap of the rows that wait for the frontier."""
+
+    def _fields_needed(self) -> frozenset[str] | str:
+        if not self._as_of:
+            return "it has as_of=False"
+        if self._idle_key_seconds is not None:
+            return "it has expire_after="
+        return "its table changes" if self._incoming_changes else super()._fields_needed()
+
+    def _new_held_columns(self, flat: FlatRows) -> HeldColumns[Any]:
+        from streamweave_lab.operators.combining.on_columns.as_of import AsOfColumns  # it imports NumPy
+
+        return AsOfColumns(self, flat)
+
+    def _entries(self) -> Iterator[Entry]:
+        yield from (Entry("in", *each) for each in self._items)
+        yield from (Entry("table", *each) for each in self._rows)
+
+    def _keep_entries(self, entries: list[Entry]) -> None:
+        for port, time, number, key, item, _ in entries:
+            heappush(self._rows if port == "table" else self._items, (time, number, key, item))
+
+    def _take_rows(self, port: str, batch: Batch) -> None:
         """Keep rows and items until the frontier has passed them, or with `as_of=False` use them at once."""
         if port in self._incoming_changes:
             batch = self._with_one_key_each(batch)
@@ -280,7 +304,7 @@ class Enrich(
 
     # By event time (`as_of=True`)
 
-    def _hold_back(self, port: str, waiting: list[Entry], batch: Batch) -> None:
+    def _hold_back(self, port: str, waiting: list[_Waiting], batch: Batch) -> None:
         """Push the items or rows of a batch onto the heap `waiting`. Late ones leave by `late`."""
         has_changes = port in self._incoming_changes
         key_of = self._key_of_row if has_changes else self._key_arguments[port].read
@@ -338,11 +362,14 @@ class Enrich(
 
     def _advance_to(self, reached: float) -> None:
         """Process the items and rows that wait before the event time `reached`, if there are any."""
-        if any(waiting and waiting[0][0] < reached for waiting in (self._items, self._rows)):
-            do_in_turns(self, self._sending(reached))
+        super()._advance_to(reached)
         if reached - self._forgotten_at > self._within:  # so each row is looked at about twice
             self._forgotten_at = reached
             do_in_turns(self, self._forgetting_old_rows())
+
+    def _advance_rows(self, reached: float) -> None:
+        if any(waiting and waiting[0][0] < reached for waiting in (self._items, self._rows)):
+            do_in_turns(self, self._sending(reached))
 
     def _oldest_match(self) -> float:
         """Return the event time of the oldest row that an item may still get."""
@@ -534,6 +561,7 @@ class Enrich(
     @returns_copy
     def snapshot(self) -> Any:
         """Return the last row of every key, the waiting items and rows, and how far the frontier has advanced."""
+        self._copy_to_rows()
         waiting = {"items": self._items, "rows": self._rows, "number": self._number}
         return {
             "reached": self._reached,
@@ -567,6 +595,7 @@ class Enrich(
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
+        self._begin_with_rows()
         self._reached = state["reached"]
         self._number = state["number"]
         # Earlier versions saved keys as they came. If two of them now count as one, the newer row stays.

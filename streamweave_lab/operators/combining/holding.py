@@ -60,6 +60,8 @@ class HoldingNode(Node):
     """The last multiple of `every` that the frontier has passed. Earlier items are late."""
     _hold: int = 1_000_000
     """The most items that the node may hold, as counted in `holds`."""
+    _columns_at_once = 512
+    """How many rows it sends in one batch of columns. The engine raises this if no receiver turns them into rows."""
 
     def _advance_every(self, every: Duration, hold: int) -> None:
         """Advance at the multiples of `every` seconds. Raises: GraphError if `every` or `hold` is out of range."""

@@ -6,8 +6,9 @@ come. The base classes supply the rest:
 - `HoldingNode` follows the frontier in the steps of `_every`, a size of windows. At each step it sets `_reached` and
   calls `_advance_to`. Its `_on_time` sends late items away, and its `_check_room` raises if `holds`, the number of kept
   items, is at its limit.
-- `JoiningNode` has `_flat_rows`, which makes the rows for `flat=True` and is else None. It also has `_join_keys`, whose
-  `settled` gives a key the form in which equal values match. Keys of its `plain` types have that form already.
+- `BufferingJoin` has `_flat_rows`, which makes the rows for `flat=True` and is else None. It also has `_join_keys`,
+  whose `settled` gives a key the form in which equal values match. Keys of its `plain` types have that form already.
+  This file has the joins for rows, and `on_columns/` for columns; `BufferingJoin` chooses between the two.
 - `Divisible` calls `_dealt` to divide snapshots by key when a run resumes on another number of shards (copies of the
   graph).
 - `HasTables` asks `_state_tables` for the containers whose changes checkpoints track, and `WithStateViews` asks
@@ -23,7 +24,7 @@ from dataclasses import asdict
 from functools import partial
 from itertools import chain, islice
 from operator import itemgetter
-from typing import Any, Generic, Literal, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, overload
 
 from typing_extensions import TypeVar
 
@@ -36,8 +37,8 @@ from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure
 from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.combining.holding import HoldingNode, do_in_turns, waiting_limit
-from streamweave_lab.operators.combining.matching.flat_rows import Row, fields_of_all, saved_fields
-from streamweave_lab.operators.combining.matching.node import JoiningNode
+from streamweave_lab.operators.combining.matching.buffering import BufferingJoin, Entry
+from streamweave_lab.operators.combining.matching.flat_rows import FlatRows, Row, fields_of_all, saved_fields
 from streamweave_lab.operators.contents.joins import BothSidesView, SideView
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
@@ -50,6 +51,9 @@ from streamweave_lab.operators.windows.calendar import tumbling_from
 from streamweave_lab.operators.windows.dealing import renumbered
 from streamweave_lab.operators.windows.sizes import Tumbling
 
+if TYPE_CHECKING:
+    from streamweave_lab.operators.combining.on_columns.held import HeldColumns
+
 L = TypeVar("L", bound=Any, default=Any)
 R = TypeVar("R", bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
@@ -57,7 +61,7 @@ P = TypeVar("P", default=tuple[L, R])
 """The type that a join sends: pairs, or with `flat=True` rows."""
 
 
-class _Join(JoiningNode, HoldingNode, Outlet[P], HasTables, Divisible, WithStateViews, Generic[L, R, P]):
+class _Join(BufferingJoin, HoldingNode, Outlet[P], HasTables, Divisible, WithStateViews, Generic[L, R, P]):
     """The ports and keys that both joins have."""
 
     left: In[L]
@@ -109,6 +113,13 @@ class _Join(JoiningNode, HoldingNode, Outlet[P], HasTables, Divisible, WithState
         if self._flat_rows is not None:
             items = self._flat_rows.alone(port, items)  # with None in the other side's columns
         self.send(f"{port}_only", items, times)
+
+    def _state_views(self) -> Iterable[StateView]:
+        held = self._held_columns
+        return self._views_of_rows() if held is None else held.views()
+
+    def _views_of_rows(self) -> Iterable[StateView]:
+        raise NotImplementedError
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
@@ -205,14 +216,27 @@ class IntervalJoin(_Join[L, R, P]):
     def _longest_wait(self) -> float:
         return max(self._seconds_after.values())
 
-    def opened(self) -> None:
-        """Start without items."""
-        super().opened()
+    def _forget_rows(self) -> None:
         self._buffers = {"left": JoinBuffer(), "right": JoinBuffer()}
-        self._number = 0
-        """The serial number for the next item. The buffers store their items under these numbers."""
+        """They store their items under their arrival numbers."""
 
-    def on_batch(self, port: str, batch: Batch) -> None:
+    def _new_held_columns(self, flat: FlatRows) -> HeldColumns[Any]:
+        from streamweave_lab.operators.combining.on_columns.interval import IntervalColumns  # it imports NumPy
+
+        return IntervalColumns(self, flat)
+
+    def _entries(self) -> Iterator[Entry]:
+        for port, buffer in self._buffers.items():
+            for number, (time, key, item) in buffer.rows.items():
+                yield Entry(port, time, number, key, item, buffer.has_match(number))
+
+    def _keep_entries(self, entries: list[Entry]) -> None:
+        for port, time, number, key, item, has_match in entries:
+            self._buffers[port].add(number, (time, key, item))
+            if has_match:
+                self._buffers[port].note_matches((number,))
+
+    def _take_rows(self, port: str, batch: Batch) -> None:
         """Pair each item with those of the other side, and keep it for those that are still to come."""
         if self._flat_rows:
             batch = self._flat_rows.with_fields(port, batch)  # rejects the items without named fields
@@ -250,7 +274,7 @@ class IntervalJoin(_Join[L, R, P]):
             other_buffer.note_matches(other_matched)
             self._send_pairs(pairs, times)
 
-    def _advance_to(self, reached: float) -> None:
+    def _advance_rows(self, reached: float) -> None:
         for port in ("left", "right"):
             self._forget(port, reached)
 
@@ -270,20 +294,23 @@ class IntervalJoin(_Join[L, R, P]):
         self._count_judged(forgotten, len(unmatched))
         self._send_unmatched(port, unmatched, times)
 
-    def _state_views(self) -> Iterable[StateView]:
+    def _views_of_rows(self) -> Iterable[StateView]:
         return [SideView(side, buffer) for side, buffer in self._buffers.items()]
 
     def _state_tables(self) -> Sequence[Table]:
+        self._copy_to_rows()
         return [table for buffer in self._buffers.values() for table in buffer.tables]
 
     @returns_copy
     def snapshot(self) -> Any:
         """Return the items of both sides, and how far the frontier has advanced."""
+        self._copy_to_rows()
         sides = {port: buffer.tables for port, buffer in self._buffers.items()}
         return {"reached": self._reached, "number": self._number, **sides, **saved_fields(self._flat_rows)}
 
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
+        self._begin_with_rows()
         self._reached = state["reached"]
         self._number = state["number"]
         for port in ("left", "right"):
@@ -402,13 +429,28 @@ class WindowJoin(_Join[L, R, P]):
     def __streamweave_facts__(self) -> Facts:
         return super().__streamweave_facts__()._replace(lineage="joined windows", sorts=True)
 
-    def opened(self) -> None:
-        """Start without windows."""
-        super().opened()
+    def _forget_rows(self) -> None:
         self._windows: dict[float, GrowingList] = {}
         """The `_WindowItems` of each window, by its start."""
 
-    def on_batch(self, port: str, batch: Batch) -> None:
+    def _new_held_columns(self, flat: FlatRows) -> HeldColumns[Any]:
+        from streamweave_lab.operators.combining.on_columns.windows import WindowColumns  # it imports NumPy
+
+        return WindowColumns(self, flat)
+
+    def _entries(self) -> Iterator[Entry]:
+        for start, window in self._windows.items():
+            for is_left, key, item in window.values:
+                self._number += 1  # rows have no numbers; only their order within a window matters
+                yield Entry("left" if is_left else "right", start, self._number - 1, key, item)
+
+    def _keep_entries(self, entries: list[Entry]) -> None:
+        for port, start, _, key, item, _ in entries:
+            if start not in self._windows:
+                self._windows[start] = GrowingList([])
+            self._windows[start].values.append((port == "left", key, item))
+
+    def _take_rows(self, port: str, batch: Batch) -> None:
         """Put each item into its window."""
         if self._flat_rows:
             batch = self._flat_rows.with_fields(port, batch)
@@ -441,7 +483,7 @@ class WindowJoin(_Join[L, R, P]):
     def _watermark_before(self, time: float) -> float:
         return min(last_instant(time), self._reached)
 
-    def _advance_to(self, reached: float) -> None:
+    def _advance_rows(self, reached: float) -> None:
         if any(start < reached for start in self._windows):
             do_in_turns(self, self._sending(reached))
 
@@ -476,16 +518,18 @@ class WindowJoin(_Join[L, R, P]):
         # Earlier versions saved only the length. `restore` checks where the windows begin.
         return {**super().made_with(), "size": Tumbling(seconds=self._every.seconds)}
 
-    def _state_views(self) -> Iterable[StateView]:
+    def _views_of_rows(self) -> Iterable[StateView]:
         windows = self._windows.copy().items()
         return (BothSidesView(items.values, self._every.bounds(start)) for start, items in windows)
 
     def _state_tables(self) -> Sequence[Table]:
+        self._copy_to_rows()
         return [*self._windows.values()]
 
     @returns_copy
     def snapshot(self) -> Any:
         """Return the items of the open windows, and how far the frontier has advanced."""
+        self._copy_to_rows()
         fields = saved_fields(self._flat_rows)
         return {"reached": self._reached, "windows": self._windows, "size": asdict(self._every), **fields}
 
@@ -500,6 +544,7 @@ class WindowJoin(_Join[L, R, P]):
                 f"with the saved size and drain the run before you change it, or give the node another name to start "
                 f"it without windows"
             )
+        self._begin_with_rows()
         self._reached = state["reached"]
         self._windows = {start: GrowingList(self._restored(items)) for start, items in state["windows"].items()}
         self.holds = sum(map(len, self._windows.values()))

@@ -26,8 +26,6 @@ class SortingNode(HoldingNode, TakesColumns):
 
     _waiting_columns: WaitingColumns | None = None
     """None until columns come, because it needs NumPy."""
-    _columns_at_once = 512
-    """How many rows it sends in one batch of columns. The engine raises this if no receiver turns them into rows."""
 
     def opened(self) -> None:
         """Start without items."""

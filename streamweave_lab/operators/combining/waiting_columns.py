@@ -1,12 +1,13 @@
 """WaitingColumns: batches of columns that wait for the frontier, and leave in the order of event time.
 
 Each batch becomes a `Run`, in which only the indexes of its rows are sorted. So fields that no later node needs are
-never read. A run keeps the block of its source alive; if there are many short runs, they are copied into one.
+never read. A run keeps the block of its source alive; if there are many runs, some are copied into one.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from math import inf, nextafter
 from typing import Any
 
@@ -15,13 +16,16 @@ import numpy as np
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.copied import copy_of
 from streamweave_lab.columns.gathered import Gatherer
+from streamweave_lab.columns.listed import ListBlock
 from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import Array, taken
-from streamweave_lab.graph.on_columns import AllNeedRows
+from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
 
 _LONG = 2048
 """A run of so many rows is not worth copying."""
 _MOST_SHORT_RUNS = 8
+_MOST_LONG_RUNS = 16
+"""Of one order of magnitude. Then the shortest `_MOST_SHORT_RUNS` become one, so that a large state has few runs."""
 _MOST_PARTS = 16
 """To gather rows from more runs than this is slower than to sort them one by one."""
 _PIECE = 8192
@@ -34,12 +38,14 @@ _MOST_MADE = 256
 class Run:
     """Rows, and `arrays` with a value for each: its event time, its arrival number, and what its node has read."""
 
-    __slots__ = ("arrays", "columns", "seconds")
+    __slots__ = ("arrays", "columns", "index", "seconds")
 
     def __init__(self, columns: Columns, arrays: Sequence[Array]) -> None:
         self.columns = columns
         self.arrays = arrays
         self.seconds = arrays[0]
+        self.index: Any = None
+        """What a join has worked out about the rows. The rest of a run keeps it when its first rows are taken."""
 
     def __len__(self) -> int:
         return len(self.seconds)
@@ -47,6 +53,16 @@ class Run:
     def at(self, rows: slice | Array) -> Run:
         """Return some of the rows."""
         return Run(self.columns.at(rows), [taken(each, rows) for each in self.arrays])
+
+    def in_order(self) -> Run:
+        """Return the rows sorted by event time and arrival."""
+        run = self
+        if np.count_nonzero(run.seconds[1:] < run.seconds[:-1]):
+            run = run.at(run.seconds.argsort(kind="stable"))
+        seconds, numbers, *_ = run.arrays
+        if np.count_nonzero((seconds[1:] == seconds[:-1]) & (numbers[1:] < numbers[:-1])):
+            return run.at(np.lexsort((numbers, seconds)))
+        return run
 
     def times(self) -> Times | None:
         """Return the event times. Minus infinity stands for none."""
@@ -60,8 +76,10 @@ class Run:
 class WaitingColumns:
     """The runs of one node. Each is sorted by event time and arrival, and none is empty."""
 
-    def __init__(self) -> None:
+    def __init__(self, most_parts: int | None = _MOST_PARTS) -> None:
+        self._most_parts = most_parts or inf
         self.runs: list[Run] = []
+        """Replaced as a whole, because other threads read it."""
         self._gatherer = Gatherer()
 
     def add(self, columns: Columns, times: Times | None, number: int, read: Sequence[Array]) -> None:
@@ -72,27 +90,32 @@ class WaitingColumns:
             raise AllNeedRows("its items are objects of a class")
         if len({_form_of(run) for run in (new, *self.runs[:1])}) > 1:
             raise AllNeedRows("its batches have different columns, or different kinds of event times")
-        joined = [run for run in self.runs if run.columns.block is columns.block and len(run) < _PIECE][-1:]
-        join = self._gatherer.joined
-        if not joined and len(short := [run for run in self.runs if len(run) < _LONG]) >= _MOST_SHORT_RUNS:
-            joined = short
-            join = copy_of
-        self.runs = [*(run for run in self.runs if run not in joined), _sorted([*joined, new], join)]
+        self.keep(new.in_order())
+
+    def keep(self, new: Run) -> None:
+        """Keep a sorted run that has the form of the others."""
+        joined = [run for run in self.runs if run.columns.block is new.columns.block and len(run) < _PIECE][-1:]
+        if joined:
+            new = _sorted([*joined, new], self._gatherer.joined)
+        elif joined := _worth_copying(self.runs):
+            self.runs = [*(run for run in self.runs if run not in joined), _sorted(joined, _copied)]
+        self.runs = [*(run for run in self.runs if run not in joined), new]
+
+    def end_of_piece(self, until: float) -> float:
+        """Return a time, at most `until`, before which not too many rows wait to take them together."""
+        ends = (run.seconds[:_PIECE].item(-1) for run in self.runs if len(run) >= _LONG)
+        return min(until, nextafter(min(ends, default=inf), inf))
 
     def take(self, until: float) -> Run | None:
         """Remove and return the earliest rows before `until`, with all others of their times.
 
         Return None if there are none, or if they are scattered over too many runs.
         """
-        due = [run for run in self.runs if run.seconds[0] < until]
         if not self.runs:
             self._gatherer = Gatherer()  # it would keep blocks alive
-        if not due:
-            return None
-        ends = (run.seconds[:_PIECE].item(-1) for run in due if len(run) >= _LONG)
-        until = min(until, nextafter(min(ends, default=inf), inf))
-        due = [run for run in due if run.seconds[0] < until]
-        if len(due) > _MOST_PARTS:
+        until = self.end_of_piece(until)
+        due = [run for run in self.runs if run.seconds[0] < until]
+        if not due or len(due) > self._most_parts:
             return None
         parts = [self._cut(run, int(run.seconds.searchsorted(until))) for run in due]
         return parts[0] if len(parts) == 1 else _sorted(parts, self._gatherer.joined)
@@ -106,11 +129,41 @@ class WaitingColumns:
 
     def _cut(self, run: Run, count: int) -> Run:
         """Remove and return the first rows of a run."""
-        if count >= len(run):
-            self.runs.remove(run)
-            return run
-        self.runs[self.runs.index(run)] = run.at(slice(count, None))
+        rest = run.at(slice(count, None))
+        rest.index = run.index
+        self.runs = [rest if each is run else each for each in self.runs if each is not run or len(rest)]
         return run.at(slice(count))
+
+
+def taken_together(one: WaitingColumns, other: WaitingColumns, until: float) -> Iterator[tuple[Run | None, Run | None]]:
+    """Remove and yield the rows of both before `until`, in pieces of the same times. None stands for no rows."""
+    while True:
+        end = one.end_of_piece(other.end_of_piece(until))
+        pieces = one.take(end), other.take(end)
+        if not any(pieces):
+            return
+        yield pieces
+
+
+def _worth_copying(runs: Sequence[Run]) -> list[Run]:
+    """Return the runs that should become one, if any."""
+    if len(runs) < _MOST_SHORT_RUNS:
+        return []
+    by_length = sorted(runs, key=len)
+    if len(by_length[_MOST_SHORT_RUNS - 1]) < _LONG:
+        return by_length[:_MOST_SHORT_RUNS]
+    for first, (shortest, longest) in enumerate(zip(by_length, by_length[_MOST_LONG_RUNS - 1 :], strict=False)):
+        if len(longest) < _MOST_SHORT_RUNS * len(shortest):
+            return by_length[first : first + _MOST_SHORT_RUNS]
+    return []
+
+
+def _copied(*parts: Columns) -> Columns:
+    """Return the rows of all parts in a block of their own: as Arrow arrays if these give the same rows again."""
+    if not any(isinstance(part.block, ListBlock) for part in parts):
+        with suppress(NeedsRows):
+            return copy_of(*parts)
+    return Columns(ListBlock([row for part in parts for row in part], parts[0].names))
 
 
 def late_rows(times: Times, reached: float, floor: Callable[[float], float] | None) -> Array:
@@ -131,13 +184,7 @@ def _form_of(run: Run) -> tuple[object, ...]:
 def _sorted(runs: Sequence[Run], join: Callable[..., Columns]) -> Run:
     """Return one sorted run with the rows of all."""
     arrays = list(map(_concatenated, zip(*(run.arrays for run in runs), strict=True)))
-    whole = Run(join(*(run.columns for run in runs)), arrays)
-    if np.count_nonzero(whole.seconds[1:] < whole.seconds[:-1]):
-        whole = whole.at(whole.seconds.argsort(kind="stable"))
-    seconds, numbers, *_ = whole.arrays
-    if np.count_nonzero((seconds[1:] == seconds[:-1]) & (numbers[1:] < numbers[:-1])):
-        return whole.at(np.lexsort((numbers, seconds)))
-    return whole
+    return Run(join(*(run.columns for run in runs)), arrays).in_order()
 
 
 def _concatenated(arrays: Sequence[Array]) -> Array:

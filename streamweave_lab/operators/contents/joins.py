@@ -9,6 +9,7 @@ redact, and `Fact` what is always shown.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 from streamweave_lab.operators.contents.facts import MOST_ITEMS, Fact, Held, Item, Items, Parts
@@ -21,17 +22,26 @@ _COMPARED_AT_ONCE = 1024
 """How many keys a look-up compares between two pauses."""
 
 
+def describe_timed(side: str, row: tuple[float, Any, Any]) -> Held:
+    """Describe an item that an IntervalJoin keeps."""
+    time, _, item = row
+    return Held(Parts(side=Fact(side), time=Fact(instant(time)), item=Item(side, item)))
+
+
+def describe_in_window(bounds: tuple[float, float], entry: tuple[bool, Any, Any]) -> Held:
+    """Describe an item that a WindowJoin keeps."""
+    is_left, _, item = entry
+    side = "left" if is_left else "right"
+    return Held(Parts(side=Fact(side), item=Item(side, item)), bounds)
+
+
 class SideView(StateView):
     """The items that an IntervalJoin keeps of one side. Each is a row `(event time, key, item)`, stored by number."""
 
     def __init__(self, side: str, buffer: JoinBuffer) -> None:
-        super().__init__(buffer.rows, self._describe_entry)
+        super().__init__(buffer.rows, partial(describe_timed, side))
         self._side = side
         self._buffer = buffer
-
-    def _describe_entry(self, row: tuple[float, Any, Any]) -> Held:
-        time, _, item = row
-        return Held(Parts(side=Fact(self._side), time=Fact(instant(time)), item=Item(self._side, item)))
 
     def slices(self, *, backwards: bool = False) -> Iterator[Pairs]:
         """Yield `(key, row)` for every item, a few at a time."""
@@ -61,14 +71,10 @@ class BothSidesView(StateView):
     """The items in one window of a WindowJoin: a list of entries `(is_left, key, item)`."""
 
     def __init__(self, items: list[tuple[bool, Any, Any]], bounds: tuple[float, float]) -> None:
-        super().__init__({}, self._describe_entry)  # it has no dict, and overrides the methods that read one
+        # It has no dict, and overrides the methods that read one.
+        super().__init__({}, partial(describe_in_window, bounds))
         self._items = items
         self._bounds = bounds
-
-    def _describe_entry(self, entry: tuple[bool, Any, Any]) -> Held:
-        is_left, _, item = entry
-        side = "left" if is_left else "right"
-        return Held(Parts(side=Fact(side), item=Item(side, item)), self._bounds)
 
     def is_empty(self) -> bool:
         """Return whether the window has no items."""

@@ -68,6 +68,10 @@ class JoinBuffer:
             self._matched[number] = True
         self._matched_table.touch(numbers)
 
+    def has_match(self, number: int) -> bool:
+        """Return whether an item had a match."""
+        return number in self._matched
+
     def between(self, key: Any, time: float, before: TimeBound, after: TimeBound) -> list[tuple[float, int]]:
         """Return `(event time, number)` of the items of `key` that are near `time`, the earliest first.
 

@@ -182,27 +182,27 @@ class TimeBound:
     Two instants give the same answer whichever of them is looked up first, because both are taken as exact decimals.
     """
 
-    __slots__ = ("_exact", "_seconds")
+    __slots__ = ("exact", "seconds")
 
     def __init__(self, seconds: float) -> None:
-        self._seconds = seconds
-        self._exact = exact(seconds)
+        self.seconds = seconds
+        self.exact = exact(seconds)
 
     def allows(self, instant: float, other: float) -> bool:
         """Return whether `other` is at most the bound's seconds after `instant`."""
-        end = instant + self._seconds
-        if abs(other - end) > self._rounding(instant):  # floats are precise enough here, and faster
+        end = instant + self.seconds
+        if abs(other - end) > self.rounding(instant):  # floats are precise enough here, and faster
             return other < end
-        return exact_instant(other) - exact_instant(instant) <= self._exact
+        return exact_instant(other) - exact_instant(instant) <= self.exact
 
     def earliest(self, other: float) -> float:
         """Return a lower bound for the instants for which `allows(instant, other)` is true, to narrow a search."""
-        return other - self._seconds - self._rounding(other)
+        return other - self.seconds - self.rounding(other)
 
     def latest(self, instant: float) -> float:
         """Return an upper bound for the `other` for which `allows(instant, other)` is true, to narrow a search."""
-        return instant + self._seconds + self._rounding(instant)
+        return instant + self.seconds + self.rounding(instant)
 
-    def _rounding(self, instant: float) -> float:
+    def rounding(self, instant: float) -> float:
         """Return a safe upper bound for the rounding error of `instant` plus or minus the bound's seconds."""
-        return 16 * math.ulp(abs(instant) + abs(self._seconds))
+        return 16 * math.ulp(abs(instant) + abs(self.seconds))

@@ -1,4 +1,4 @@
-"""Keep a source of columns from running far ahead of the others that meet it in a Merge or Rolling.
+"""Keep a source of columns from running far ahead of the others that meet it in a Merge, Rolling or join.
 
 Sources take turns, but one turn may bring a hundred times as many rows as another. All rows of the source that is ahead
 in event time would wait in that node, until its `hold` is full.
@@ -8,9 +8,11 @@ from __future__ import annotations
 
 from typing import Any, cast
 
+from streamweave_lab.engine.core.event_time.spared_cuts import is_merge_or_join
 from streamweave_lab.engine.core.runners.source import Poller, SourceRunner
+from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.walks import sources_before, time_origins
-from streamweave_lab.operators.combining.sorting import SortingNode
+from streamweave_lab.operators.combining.holding import HoldingNode
 
 _MANY_HELD = 32_768
 _ROWS_WHILE_AHEAD = 64
@@ -25,12 +27,12 @@ class Abreast:
         self._poller = poller
         graph, runners = source.core.graph, {each.node.name: each for each in source.core.runners}
         self._meetings = [
-            (cast(SortingNode, runner.node), [runners[origin.name] for origin in time_origins(graph, name)])
+            (cast(HoldingNode, runner.node), [runners[origin.name] for origin in time_origins(graph, name)])
             for name, runner in runners.items()
-            if runner.facts.sorts_columns
+            if is_merge_or_join(runner.node) and isinstance(runner.node, TakesColumns)
             if any(each.name == source.node.name for each in sources_before(graph, name))
         ]
-        """Each sorting node after the source, with the runners that make its watermarks."""
+        """Each such node after the source, with the runners that make its watermarks."""
 
     def poll(self, limit: int) -> Any:
         """Return what the source does."""

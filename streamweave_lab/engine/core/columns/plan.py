@@ -139,7 +139,7 @@ class ColumnPlan:
         """Return the `_fields_needed` of the receiver of an edge; STOP if the edge cannot have columns."""
         sender = self._nodes[edge.source.node.name]
         has_columns = not isinstance(needed_by_sender, str) and edge.source.name in ports_with_columns(sender)
-        return self._fields_needed(self._nodes[edge.target.node.name]) if has_columns else STOP
+        return self._fields_needed(self._nodes[edge.target.node.name], edge.target.name) if has_columns else STOP
 
     def _fields_read(self, source: Node, takers: dict[str, frozenset[str]]) -> frozenset[str]:
         """Return the fields of a source that these nodes read, under the names that they have in the source."""
@@ -206,13 +206,15 @@ def _names_before(facts: Facts, names: Collection[str] | None) -> frozenset[str]
     return frozenset(name for name in map(facts.name_before, names) if name is not None)
 
 
-def _fields_needed(node: Node, *, has_store: bool) -> frozenset[str] | str:
-    """Return the fields that a node reads from columns, or a text that says why it needs rows."""
+def _fields_needed(node: Node, port: str | None = None, *, has_store: bool) -> frozenset[str] | str:
+    """Return the fields that a node reads from columns, in all or on one input; or a text, why it needs rows."""
     if not isinstance(node, TakesColumns):
         return f"{node.kind} takes only rows"
     if has_store and facts_of(node).keeps == "all":
         return "checkpoints save its items as rows"
-    return _SUBCLASS if overridden_hooks(node) else node._fields_needed()
+    if overridden_hooks(node):
+        return _SUBCLASS
+    return node._fields_needed() if port is None else node._fields_needed_on(port)
 
 
 def _why_rows(source: Source[Any], wanted: Wanted) -> str | None:

@@ -23,14 +23,15 @@ from streamweave_lab.engine.core.batch_size import LARGEST_OF_COLUMNS, TurnCost
 from streamweave_lab.engine.core.columns.abreast import Abreast
 from streamweave_lab.engine.core.columns.plan import ColumnsChannel, ports_with_columns
 from streamweave_lab.engine.core.columns.stamps import ColumnWatermarker
+from streamweave_lab.engine.core.event_time.spared_cuts import is_merge_or_join
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
+from streamweave_lab.engine.core.event_time.stretches import may_send_stretches, shows_how_streams_mix
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.stopping import stopper_of
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows, as_rows, split_for_retry
-from streamweave_lab.graph.walks import time_origins
-from streamweave_lab.operators.combining.sorting import SortingNode
+from streamweave_lab.operators.combining.holding import HoldingNode
 
 _LONGER_TURNS = 1.5
 """A turn on columns may take so many times as long as one on rows, because its fixed cost is high."""
@@ -40,15 +41,16 @@ def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> Non
     """Prepare the nodes with these names for columns and larger batches. Call this after all are wired."""
     _keep_freed_memory()
     # A deterministic run has a fixed `core.batch_size`. It decides how streams mix, so it stays where that shows.
-    may_enlarge_fixed = not any(map(_shows_how_streams_mix, runners))
+    may_enlarge_fixed = may_send_stretches(runners) or not any(map(shows_how_streams_mix, runners))
     for runner in runners:
         if runner.node.name not in names:
             continue
         _enlarge_outputs(runner)
         if runner.core.batch_size and may_enlarge_fixed:
             runner.take_at_most(LARGEST_OF_COLUMNS)
-        if runner.facts.sorts_columns and all(type(each) is ColumnsChannel for each in runner.outs["out"]):
-            cast(SortingNode, runner.node)._columns_at_once = LARGEST_OF_COLUMNS
+        results = [channel for port in ports_with_columns(runner.node) for channel in runner.outs[port]]
+        if is_merge_or_join(runner.node) and all(type(each) is ColumnsChannel for each in results):
+            cast(HoldingNode, runner.node)._columns_at_once = LARGEST_OF_COLUMNS
         if isinstance(runner, StampingRunner):
             runner.stamp_with(ColumnWatermarker(runner.source, runner.core, runner.reject))
         if isinstance(runner, SourceRunner):
@@ -58,17 +60,6 @@ def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> Non
         elif not runner.overlaps_batches:  # such a runner hands its batches to a thread as they are
             runner.size_batches(_ColumnsCost())
             runner.use_logic(partial(_process, runner.node))
-
-
-def _shows_how_streams_mix(runner: NodeRunner) -> bool:
-    """Return False for one input, a Count, a sink of refused items, and a window over the branches of one source."""
-    graph, name, facts = runner.core.graph, runner.node.name, runner.facts
-    if len(runner.ins) < 2 or facts.keeps == "count":
-        return False
-    if not runner.out_channels and all(channel.source.endswith((".error", ".late")) for channel in runner.ins):
-        return False
-    is_plain_window = runner.node.judges_rows and facts.lineage == "windows" and facts.by_arrival is False
-    return not (is_plain_window and len([*time_origins(graph, name)]) == 1)
 
 
 def _keep_freed_memory() -> None:
@@ -163,7 +154,7 @@ def _process(node: Any, port: str, batch: Batch) -> None:
         node.on_batch(port, batch)
         return
     try:
-        node._take_columns(items, batch.times)
+        node._take_columns_on(port, items, batch.times)
     except NeedsRows as reason:
         node._columns_problem = str(reason)  # for the Status
         is_hopeless = isinstance(reason, AllNeedRows)

@@ -26,10 +26,10 @@ import numpy as np
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.times import MarkedTimes, Times, event_seconds
 from streamweave_lab.columns.vector import Array
+from streamweave_lab.engine.core.event_time.spared_cuts import is_merge_or_join
 from streamweave_lab.engine.core.event_time.watermarks import Refuse, Watermarker
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.graph.batch import Batch, Watermark
-from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.on_columns import NeedsRows, OnColumns, split_for_retry
 from streamweave_lab.graph.source import ahead_of
 from streamweave_lab.graph.walks import edges_with_times_of
@@ -40,7 +40,7 @@ _STRETCH = 256
 _FEWEST_CELLS = 100
 """Making so many Python values costs as much as one turn on columns."""
 _FEWEST_SORTED = 200
-"""Between a Merge or Rolling and its sinks, smaller batches are quicker as rows."""
+"""Between a Merge, Rolling or join and its sinks, smaller batches are quicker as rows."""
 
 
 class ColumnWatermarker(Watermarker):
@@ -58,7 +58,7 @@ class ColumnWatermarker(Watermarker):
         )
         self._source: OnColumns = source
         later = edges_with_times_of(core.graph.edges, source.name)
-        self._is_before_sorting = any(facts_of(edge.target.node).sorts_columns for edge in later)
+        self._is_before_sorting = any(is_merge_or_join(edge.target.node) for edge in later)
 
     def stamp(self, items: Any, times: Any = None) -> Iterator[Batch | Watermark]:
         """Yield the batches and watermarks to send for `items`. The rows around an invalid time become a list."""

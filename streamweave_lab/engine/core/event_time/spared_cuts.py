@@ -44,12 +44,13 @@ def _can_leap(node: Node) -> bool:
     """Return whether a node may take many steps at once."""
     if not overridden_hooks(node) <= HOOKS_WITHOUT_ITEMS:
         return False
-    if _is_merge_or_join(node):  # whole batches then wait for one watermark, which a small hold cannot take
+    if is_merge_or_join(node):  # whole batches then wait for one watermark, which a small hold cannot take
         return not facts_of(node).changes and cast(HoldingNode, node)._hold >= HoldingNode._hold
     return node.judges_rows
 
 
-def _is_merge_or_join(node: Node) -> bool:
+def is_merge_or_join(node: Node) -> bool:
+    """Return whether a node sorts its items or matches them by key."""
     facts = facts_of(node)
     return facts.sorts_columns or facts.matches_keys
 
@@ -58,13 +59,17 @@ def _do_branches_meet(graph: Graph) -> bool:
     """Return whether branches of one stream meet at a node that goes by arrival. Cuts keep them nearly in order."""
     places = {node.name: place for place, node in enumerate(graph)}
     sources: dict[str, set[str]] = defaultdict(set)
+    linked: set[tuple[str, str]] = set()
     for edge in sorted(graph.edges, key=lambda edge: places[edge.source.node.name]):
         if edge.source.name in ("late", "error"):
             continue
         sender, receiver = edge.source.node, edge.target.node
         arriving = sources[sender.name] or {sender.name}
-        goes_by_time = _is_merge_or_join(receiver) and receiver.window_granularity
-        if arriving & sources[receiver.name] and not goes_by_time:
+        goes_by_time = is_merge_or_join(receiver) and receiver.window_granularity
+        # The results of a join are not in the order of time anyway.
+        is_outer_join = facts_of(sender).matches_keys and (sender.name, receiver.name) in linked
+        if arriving & sources[receiver.name] and not (goes_by_time or is_outer_join):
             return True
+        linked.add((sender.name, receiver.name))
         sources[receiver.name] |= arriving
     return False

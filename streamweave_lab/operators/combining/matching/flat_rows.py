@@ -82,7 +82,7 @@ class FlatRows:
 
     def learn(self, port: str, item: Any) -> bool:
         """Note the fields of an item, and return whether one was new. Raises: TypeError if it has none."""
-        fields = item if type(item) is dict else self._fields_of(port, item)
+        fields = item if type(item) is dict else self.fields_of(port, item)
         if fields.keys() <= self._columns[port].keys():
             return False
         self._add_fields({port: fields})
@@ -94,21 +94,41 @@ class FlatRows:
             self._add_fields({port: fields})
         return bool(self._columns[port])
 
+    def fields(self, port: str) -> tuple[Any, ...]:
+        """Return the fields that an input has had."""
+        return tuple(self._columns[port])
+
+    def has_only(self, port: str, names: tuple[Any, ...]) -> bool:
+        """Return whether these are all the fields of an input, in their order. An input without any gets them."""
+        if not self._columns[port]:
+            self._add_fields({port: names})
+        return names == self.fields(port)
+
+    def column_of(self, port: str, field: Any) -> Any:
+        """Return the column in which the rows have a field of an input."""
+        return self._columns[port][field]
+
+    def due_columns(self) -> Iterable[Any]:
+        """Return the columns of a row that is sent now."""
+        if self._columns_last_sent is not self._columns:  # fields were added since the last row
+            if silent := [port for port, columns in self._columns.items() if not columns]:
+                self._add_fields({port: _fields_expected(self._node, port) for port in silent})
+            self._warn_of_renamed()
+        return self._empty_row.keys()
+
     def rows(self, matches: Iterable[Sequence[Any]]) -> list[Row]:
         """Return a row for each match, which has an item of each input."""
         return list(starmap(self.row, matches))
 
     def row(self, *items: Any) -> Row:
         """Return the row for an item of each input. None stands for an input without an item."""
-        if self._columns_last_sent is not self._columns:  # fields were added since the last row
-            if silent := [port for port, columns in self._columns.items() if not columns]:
-                self._add_fields({port: _fields_expected(self._node, port) for port in silent})
-            self._warn_of_renamed()
+        if self._columns_last_sent is not self._columns:
+            self.due_columns()
         row: dict[Any, Any] = self._empty_row.copy()
         for index, port, renamed in self._renamed:
             if (item := items[index]) is None:
                 continue
-            fields = item if type(item) is dict else self._fields_of(port, item)
+            fields = item if type(item) is dict else self.fields_of(port, item)
             if renamed:
                 for name, value in fields.items():
                     row[renamed.get(name, name)] = value
@@ -147,7 +167,8 @@ class FlatRows:
         for port, item in kept:
             self.learn(port, item)
 
-    def _fields_of(self, port: str, item: Any) -> Row:
+    def fields_of(self, port: str, item: Any) -> Row:
+        """Return the fields of an item. Raises: TypeError if it has none."""
         if (fields := fields_or_none(item)) is None:
             raise TypeError(
                 f"flat=True needs items with named fields, and the {type(item).__name__} on {self._node.name}.{port} "

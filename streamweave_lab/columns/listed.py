@@ -1,0 +1,77 @@
+"""Python rows in the place of a table, for a node that keeps them among batches of columns."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from datetime import datetime
+from functools import partial
+from types import NoneType
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+
+from streamweave_lab.columns.arrays import array_of_labels, from_numpy
+from streamweave_lab.columns.batch import Block, Cells, Columns
+from streamweave_lab.columns.vector import microseconds_of
+from streamweave_lab.graph.on_columns import AllNeedRows
+
+
+class ListBlock(Block):
+    """Dicts, whose columns are made on demand. A field that a dict lacks is missing."""
+
+    def __init__(self, rows: Sequence[dict[Any, Any]], names: Collection[Any]) -> None:
+        super().__init__(len(rows), partial(_column, rows, names), partial(_rows, rows), names, partial(_cells, rows))
+
+
+def listed(rows: Sequence[Any]) -> Columns:
+    """Return some rows as a batch. Raises: NeedsRows unless all are dicts with the same fields in the same order."""
+    if set(map(type, rows)) != {dict}:
+        raise AllNeedRows("some of its items are no dicts")
+    names, *others = set(map(tuple, rows))
+    if others:
+        raise AllNeedRows("its items have different fields")
+    return Columns(ListBlock(rows, names))
+
+
+def _rows(rows: Sequence[Any], indexes: Sequence[int]) -> list[Any]:
+    return list(map(rows.__getitem__, indexes))
+
+
+def _cells(rows: Sequence[Any], names: Collection[str], indexes: Sequence[int]) -> Cells:
+    chosen = _rows(rows, indexes)
+    return {name: [row.get(name) for row in chosen] for name in names}
+
+
+def _column(rows: Sequence[Any], names: Collection[Any], name: str) -> Any | None:
+    """Return a field as a plain Arrow array. Raises: NeedsRows if that would change one of its values."""
+    if name not in names:
+        return None
+    cells = [row.get(name) for row in rows]
+    kinds = set(map(type, cells))
+    values = [each for each in cells if each is not None] if NoneType in kinds else cells
+    if not values:
+        return pa.nulls(len(cells))
+    if len(kinds - {NoneType}) > 1:
+        raise AllNeedRows(f"{name!r} has values of several types")
+    array = _array_of(name, values)
+    if len(values) == len(cells):
+        return array
+    is_missing = np.array([each is None for each in cells])
+    return array.take(from_numpy(np.maximum((~is_missing).cumsum() - 1, 0), is_missing))
+
+
+def _array_of(name: str, values: list[Any]) -> Any:
+    """Return values of one type, of which none is missing."""
+    kind = type(values[0])
+    with suppress(OverflowError, ValueError):  # a number has 64 bits, or Arrow has no name for a zone
+        if kind in (bool, int, float):
+            return from_numpy(np.array(values, kind))
+        is_time = kind in (datetime, getattr(sys.modules.get("pandas"), "Timestamp", None))
+        if is_time and len({(str(each.tzinfo), getattr(each, "nanosecond", 0)) for each in values}) == 1:
+            zone = values[0].tzinfo and pa.lib.tzinfo_to_string(values[0].tzinfo)
+            if not getattr(values[0], "nanosecond", 0):
+                return from_numpy(np.fromiter(map(microseconds_of, values), int), kind=pa.timestamp("us", zone))
+    return array_of_labels(name, values)

@@ -1,0 +1,188 @@
+"""HeldColumns: what a join keeps of both inputs while it works on columns. Each join has a subclass.
+
+Each input has its `WaitingColumns`, whose runs are sorted by time. Besides its time and its arrival number, a row has
+three values in the `arrays` of its run: a code, which is equal for keys that match; the key; and whether it has had a
+match. No Python object is made of a row, unless a checkpoint or a user asks for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import count
+from typing import Any, Generic, TypeVar
+
+import numpy as np
+
+from streamweave_lab.columns.batch import Columns
+from streamweave_lab.columns.derived import DerivedBlock, Field, NewColumn, VectorBlock, fields_of
+from streamweave_lab.columns.groups import by_code_and_key
+from streamweave_lab.columns.listed import listed
+from streamweave_lab.columns.times import Times
+from streamweave_lab.columns.vector import EXACT, Array, Vector, all_missing, largest
+from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.operators.combining.holding import PAUSE
+from streamweave_lab.operators.combining.matching.buffering import BufferingJoin, Entry
+from streamweave_lab.operators.combining.matching.flat_rows import FlatRows
+from streamweave_lab.operators.combining.on_columns.entries import Entries
+from streamweave_lab.operators.combining.on_columns.ranges import CODE, KEY
+from streamweave_lab.operators.combining.waiting_columns import Run, WaitingColumns
+from streamweave_lab.operators.contents.slices import chunks_of
+from streamweave_lab.operators.contents.state_views import StateView
+
+N = TypeVar("N", bound=BufferingJoin)
+
+_SPARE_KEYS = 65_536
+"""Codes of keys without a row are forgotten when they are so many, and more than the rows."""
+_MOST_CODES = 2**36
+"""A code is multiplied by the length of a run, and that must fit into 63 bits."""
+_ENTRIES_AT_ONCE = 1024
+
+
+class HeldColumns(Generic[N]):
+    """The rows that wait in a join."""
+
+    def __init__(self, node: N, flat: FlatRows) -> None:
+        self.node = node
+        self.flat = flat
+        self.sides = {port: WaitingColumns(most_parts=None) for port in node._key_arguments}
+        self._codes: dict[Any, int] = {}
+        self._next_code = 0
+
+    # What each join defines
+
+    def arrived(self, port: str, run: Run) -> None:
+        """Act on rows that are on time, before they are kept."""
+
+    def advancing(self, reached: float) -> Iterator[None]:
+        """Send and forget what is due, now that nothing earlier than `reached` will be accepted."""
+        raise NotImplementedError
+
+    def views(self) -> Iterable[StateView]:
+        """Return what users see of the rows that wait."""
+        return ()
+
+    def sorted_by(self, seconds: Array) -> Array:
+        """Return the times by which rows with these event times are kept. Raises: NeedsRows."""
+        return seconds
+
+    # Taking rows in
+
+    def take(self, port: str, batch: Batch) -> None:
+        """Do what the node does with a batch of columns or of rows. Raises: NeedsRows, and has then changed nothing."""
+        node = self.node
+        if node.holds + len(batch) > node._hold:
+            raise NeedsRows("a batch does not fit into its hold=")
+        columns, keys, of_row = self._with_keys(port, batch.items)
+        times = Times(_seconds_of(batch.times))
+        run = self._run_of(port, columns, self.sorted_by(times.seconds), keys, of_row)
+        if (is_late := times.seconds < node._reached).any():
+            (late,) = is_late.nonzero()
+            self.take_late(port, columns.at(late), times.at(late))
+            run = run.at((~is_late).nonzero()[0])
+        if len(run):
+            run.arrays[1][:] = np.arange(node._number, node._number + len(run))
+            node._number += len(run)
+            node.holds += len(run)
+            run = run.in_order()
+            self.arrived(port, run)
+            self.sides[port].keep(run)
+            self._forget_codes()
+
+    def take_late(self, port: str, columns: Any, times: Any) -> None:
+        """Deal with the rows of a batch that are before the time that the node has reached."""
+        self.node._outbox_for("late").late(columns, times)
+
+    def adopting(self, entries: Iterator[Entry]) -> Iterator[None]:
+        """Keep what the node has held as rows, and yield for pauses meanwhile. Raises: NeedsRows."""
+        for chunk in chunks_of(entries, _ENTRIES_AT_ONCE):
+            for port, side in self.sides.items():
+                if own := [entry for entry in chunk if entry.port == port]:
+                    _, times, numbers, keys, items, matched = zip(*own, strict=True)
+                    run = self._run_of(port, listed(items), _seconds_of(times), keys, np.arange(len(own)))
+                    run.arrays[1][:] = numbers
+                    run.arrays[-1][:] = matched
+                    side.keep(run.in_order())
+            yield from PAUSE
+
+    def entries(self) -> Entries:
+        """Return all rows, as the node would hold them without columns."""
+        return Entries([(port, run) for port, side in self.sides.items() for run in side.runs])
+
+    def _with_keys(self, port: str, items: Any) -> tuple[Columns, Sequence[Any], Array]:
+        """Return a batch as columns, its keys in the form in which they match, and each row's index among those."""
+        join_keys = self.node._join_keys
+        if not isinstance(items, Columns):
+            columns = listed(items)
+            try:
+                return columns, [join_keys.of(port, item) for item in items], np.arange(len(items))
+            except user_failure():
+                raise NeedsRows("the key of an item cannot be read") from None
+        expression = expression_of(self.node._key_arguments[port].read)
+        groups, keys = by_code_and_key(np.zeros(len(items), int), 1, expression, items)
+        if not join_keys.plain[port].issuperset(map(type, keys)):
+            keys = [join_keys.settled(port, key) for key in keys]
+        return items, keys, groups.of_row
+
+    def _run_of(self, port: str, columns: Columns, seconds: Array, keys: Sequence[Any], of_row: Array) -> Run:
+        """Return a run in the order of arrival, whose numbers the caller fills in. Raises: NeedsRows."""
+        if not columns.block.has_dicts:
+            raise NeedsRows("its items are objects of a class")
+        if not self.flat.has_only(port, columns.names):
+            raise NeedsRows(f"the items on {port} have different fields")
+        if any(run.seconds.dtype != seconds.dtype for run in self.sides[port].runs[:1]):
+            raise NeedsRows(f"the items on {port} have different kinds of event times")
+        if self._next_code > _MOST_CODES:
+            raise NeedsRows("it has had very many keys")
+        first_code = self._next_code
+        self._next_code += len(keys)
+        try:
+            codes = np.fromiter(map(self._codes.setdefault, keys, count(first_code)), int, len(keys))
+        except TypeError:
+            raise NeedsRows("a key cannot be hashed") from None
+        objects = np.fromiter(keys, object, len(keys))
+        numbers, matched = np.empty(len(columns), int), np.zeros(len(columns), bool)
+        return Run(columns, [seconds, numbers, codes.take(of_row), objects.take(of_row), matched])
+
+    def _forget_codes(self) -> None:
+        if len(self._codes) > 2 * self.node.holds + _SPARE_KEYS:
+            self._codes = {}
+            for side in self.sides.values():
+                for run in side.runs:
+                    self._codes.update(zip(run.arrays[KEY].tolist(), run.arrays[CODE].tolist(), strict=True))
+
+    # Sending results
+
+    def sending(self, port: str, parts: dict[str, Columns], seconds: Array) -> Iterator[None]:
+        """Send flat rows. `parts` has their items by input, and lacks an input of which they have none."""
+        fields = {side: fields_of(part) for side, part in parts.items()}
+        nothing = Field(Columns(VectorBlock(len(seconds), {"": _missing_column(len(seconds))})), "")
+        columns = dict.fromkeys(self.flat.due_columns(), nothing)
+        for side in reversed(self.sides):  # a shared key gets the value of the first input
+            for name, field in fields.get(side, {}).items():
+                columns[self.flat.column_of(side, name)] = field
+        rows: Any = Columns(DerivedBlock(len(seconds), columns))
+        times: Any = Times(seconds)
+        at_once = self.node._columns_at_once
+        for start in range(0, len(rows), at_once):
+            self.node.send(port, rows[start : start + at_once], times[start : start + at_once])
+            yield from PAUSE
+
+
+def _missing_column(length: int) -> NewColumn:
+    def vector() -> Vector:
+        return all_missing(length)
+
+    return NewColumn(vector, lambda indexes: [None] * len(indexes))
+
+
+def _seconds_of(times: Sequence[float] | None) -> Array:
+    """Return event times as an array. Raises: NeedsRows if the node would refuse one, or a float would round it."""
+    if isinstance(times, Times):
+        return times.seconds
+    seconds = np.array(times)
+    if seconds.dtype.kind not in "if" or not np.isfinite(seconds).all() or largest(seconds) > EXACT:
+        raise NeedsRows("an item has no valid event time")
+    return seconds
