@@ -30,6 +30,8 @@ class Job(NamedTuple):
     result: Any = "rows"
     """The word "rows" for items that end in a Count; "frame" for `to_pandas`; or a function that reads a file."""
     near: float = 1e-9
+    needs: str | None = None
+    """A library that cannot be installed on every Python."""
 
 
 JOBS: dict[str, Job] = {}
@@ -57,6 +59,53 @@ def by(lazy, key="sensor", every="5m", *more):
 
 def joined(files, node, out, right="fees", port="right"):
     return files.rows() >> getattr(node, "left", node), files.rows(right) >> getattr(node, port), node >> out
+
+
+def fully_joined(files, node, out):
+    return *joined(files, node, out), node.left_only >> out, node.right_only >> out
+
+
+def interval_join():
+    return sw.IntervalJoin("j", on="user", within=(0, 60), flat=True)
+
+
+def window_join():
+    return sw.WindowJoin("j", on="user", size=sw.Tumbling("1min"), flat=True)
+
+
+def as_of(files, tolerance=None):
+    events, rates = files.scan().sort("at"), files.scan("rates").sort("at")
+    return events.join_asof(rates, on="at", by="sensor", tolerance=tolerance, check_sortedness=False)
+
+
+def with_minute(lazy):
+    return lazy.with_columns(m=pl.col("at").dt.truncate("1m"))
+
+
+def in_the_same_minute(files, how="inner"):
+    events, fees = with_minute(files.scan()), with_minute(files.scan("fees"))
+    return events.join(fees, on=["user", "m"], how=how, coalesce=True).drop("m")
+
+
+def within_a_minute(events, fees):
+    return (
+        with_minute(events)
+        .with_columns(k=[0, 1])
+        .explode("k")
+        .with_columns(m=pl.col("m") + pl.duration(minutes=pl.col("k")))
+        .join(with_minute(fees), on=["user", "m"])
+        .filter(pl.col("at_right").is_between(pl.col("at"), pl.col("at") + pl.duration(seconds=60)))
+        .drop("m", "k")
+    )
+
+
+def all_within_a_minute(files):
+    """A full join of Polars takes no interval. So this adds the rows of each side that are in no pair."""
+    events, fees = files.scan().with_row_index("left").collect(), files.scan("fees").with_row_index("right").collect()
+    pairs = within_a_minute(events.lazy(), fees.lazy()).collect()
+    left_only = events.lazy().join(pairs.lazy(), on="left", how="anti")
+    right_only = fees.lazy().join(pairs.lazy(), on="right", how="anti").rename({"at": "at_right"})
+    return pl.concat([pairs.lazy(), left_only, right_only], how="diagonal").drop("left", "right")
 
 
 def sql_rows(path):
@@ -137,6 +186,7 @@ job(
     lambda files, out: files.rows() >> stats(median=sw.quantiles("temp", 0.5)) >> out,
     lambda files: by(files.scan(), "sensor", "5m", pl.col("temp").median().alias("median")),
     near=0.02,
+    needs="datasketches",
 )
 job(
     "window_many_keys",
@@ -244,35 +294,15 @@ job(
 job(
     "enrich_as_of",
     lambda files, out: joined(files, sw.Enrich("e", on="sensor", flat=True), out, "rates", "table"),
-    lambda files: (
-        files.scan().sort("at").join_asof(files.scan("rates").sort("at"), on="at", by="sensor", check_sortedness=False)
-    ),
+    as_of,
 )
 job(
     "interval_join",
-    lambda files, out: joined(files, sw.IntervalJoin("j", on="user", within=(0, 60), flat=True), out),
-    lambda files: (
-        files.scan()
-        .with_columns(m=pl.col("at").dt.truncate("1m"), k=[0, 1])
-        .explode("k")
-        .with_columns(m=pl.col("m") + pl.duration(minutes=pl.col("k")))
-        .join(files.scan("fees").with_columns(m=pl.col("at").dt.truncate("1m")), on=["user", "m"])
-        .filter(pl.col("at_right").is_between(pl.col("at"), pl.col("at") + pl.duration(seconds=60)))
-        .drop("m", "k")
-    ),
+    lambda files, out: joined(files, interval_join(), out),
+    lambda files: within_a_minute(files.scan(), files.scan("fees")),
     scale=0.5,
 )
-job(
-    "window_join",
-    lambda files, out: joined(files, sw.WindowJoin("j", on="user", size=sw.Tumbling("1min"), flat=True), out),
-    lambda files: (
-        files.scan()
-        .with_columns(m=pl.col("at").dt.truncate("1m"))
-        .join(files.scan("fees").with_columns(m=pl.col("at").dt.truncate("1m")), on=["user", "m"])
-        .drop("m")
-    ),
-    scale=0.5,
-)
+job("window_join", lambda files, out: joined(files, window_join(), out), in_the_same_minute, scale=0.5)
 job("in_order", lambda files, out: files.rows() >> sw.Merge("sorted") >> out, lambda files: files.scan().sort("at"))
 job("merge_two", merged, lambda files: pl.concat([files.scan(), files.scan("others")]).sort("at"), scale=0.5)
 job(
@@ -380,7 +410,7 @@ job(
 
 
 IN_THE_MEAN = tuple(JOBS)
-"""The later jobs do the work of those with functions of rows again, in the quick way."""
+"""The later jobs do the work of those with functions of rows again, in the quick way, or add a join's outer rows."""
 
 job(
     "text_window",
@@ -408,4 +438,15 @@ job(
     "map_batches_window",
     lambda files, out: files.rows() >> sw.MapBatches("m", score) >> stats(score=sw.sum("score")) >> out,
     JOBS["pandas_batches_window"].theirs,
+)
+job(
+    "enrich_as_of_outer",  # about half of the events have no rate that is so new
+    lambda files, out: joined(files, sw.Enrich("e", on="sensor", within=10, flat=True), out, "rates", "table"),
+    lambda files: as_of(files, "10s"),
+)
+job("interval_join_outer", lambda files, out: fully_joined(files, interval_join(), out), all_within_a_minute)
+job(
+    "window_join_outer",
+    lambda files, out: fully_joined(files, window_join(), out),
+    lambda files: in_the_same_minute(files, "full"),
 )
