@@ -22,10 +22,11 @@ In statements, `t` is the user's table, `times` the times table, and `given` som
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from math import inf, nextafter
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from zlib import crc32
 
@@ -71,6 +72,8 @@ class Changes(ABC, Generic[D]):
         self._field = None if self._has_exact_texts else time_field_of(destination.sink)
         self._columns: Mapping[str, str] = {}
         """The SQL types of the user's table; empty if it does not exist."""
+        self._exact_types: Sequence[Collection[type]] = [()] * len(self._key)
+        """For each column of the key: the types whose different values are known to be different keys there."""
         self._horizons = Horizons(self.times_name, self._rule.keep_deletes)
         self.stamp = ""
         """The stamp for the next changes."""
@@ -80,20 +83,23 @@ class Changes(ABC, Generic[D]):
     def prepare(self, db: D, types: Mapping[str, str] | None) -> Insert:
         """Create the tables, and return how to write changes. Without `types`, only deletions can be written."""
         self._lock(db)
+        self._columns = self._columns_of(db, self._name)
         if self._was_emptied(db):
             self.forget(db)
         insert = self._destination.prepare_table(db, types) if types else None
-        self._columns = self._columns_of(db, self._name)
+        self._columns = self._columns or self._columns_of(db, self._name)
         if self.has_times_table:
-            self._find_horizons(db, make=True)
+            is_found = self._horizons.table and self._horizons.times == self._times
+            if not (is_found and self._columns_of(db, HORIZONS)):  # finding them takes four statements
+                self._find_horizons(db, make=True)
             self._prepare_times(db)
         return partial(self._apply, db, insert)
 
     def _was_emptied(self, db: D) -> bool:
         """Return whether the table has no row although it should, because it was dropped or truncated."""
-        if not self._columns_of(db, self.times_name):
+        if self._columns and db.execute(f"SELECT 1 FROM {self._table} LIMIT 1").fetchall():
             return False
-        if self._columns_of(db, self._name) and db.execute(f"SELECT 1 FROM {self._table} LIMIT 1").fetchall():
+        if not self._columns_of(db, self.times_name):
             return False
         return bool(db.execute(f"SELECT 1 FROM {self._times} WHERE deleted = 0 LIMIT 1").fetchall())
 
@@ -145,28 +151,36 @@ class Changes(ABC, Generic[D]):
     def _apply(self, db: D, insert: Insert | None, first: int, changes: list[Row]) -> None:
         """Leave the table as if each change had come alone. Raises: ValueError if one is too old to judge."""
         given = len(changes)
+        are_exact = not self._destination._feed_rows and self._are_keys_exact(changes)
+        # Other keys are told apart by their texts, because 1 and 1.0 differ in a column of text.
+        identify = tuple if are_exact else repr
         if self._destination._feed_rows:
             changes = plain_changes(self, db, changes)
         elif self._rule.compares:
             horizon = self._horizons.read(db, self.stamp)
-            changes = self._counting(db, changes, horizon)
-        # Keys are told apart by their texts, because 1 and 1.0 differ in a column of text.
-        places = {repr(key): place for place, (key, _, _) in enumerate(changes)}
+            changes = self._counting(db, changes, horizon, identify)
+        places = {identify(key): place for place, (key, _, _) in enumerate(changes)}
         last = [changes[place] for place in sorted(places.values())]
         self._delete(db, [key for key, _, cells in changes if cells is None])
         deleted = [key for key, _, cells in last if cells is None]
         if insert and (rows := [cells for _, _, cells in last if cells is not None]):
             insert(first, rows)
-            if given > 1 and self._delete(db, deleted):  # one change may respell its own key
+            if given > 1 and not are_exact and self._delete(db, deleted):  # one change may respell its own key
                 raise ValueError(_TWO_SPELLINGS)
         if self.has_holders:
             self._delete_from(db, self._times, self._numbered, deleted)
             self._record(db, [(*key, 0.0, 0, holders) for key, holders, cells in last if cells is not None])
         elif self._rule.compares:
             line_of = _line_of_time if self._rule.by_time else _line_of_version
-            self._record(db, [(*key, *line_of(time, cells is None)) for key, time, cells in last])
+            self._record(db, [(*key, *line_of(time, cells is None)) for key, time, cells in last], are_exact)
             self._horizons.forget_old_marks(db, len(deleted), horizon)
             self._destination.sink._ignored_older += given - len(changes)
+
+    def _are_keys_exact(self, changes: list[Row]) -> bool:
+        """Return whether the database is known to tell these keys apart as Python does. That spares two checks."""
+        columns = zip(*map(itemgetter(0), changes), strict=True)
+        kinds = [set(map(type, column)) for column in columns]
+        return all(len(own) == 1 and own.pop() in exact for own, exact in zip(kinds, self._exact_types, strict=True))
 
     def _delete(self, db: D, keys: list[Row]) -> bool:
         """Delete the rows with these keys, and return whether there were any."""
@@ -212,9 +226,9 @@ class Changes(ABC, Generic[D]):
         names = [*keys]
         return {names[index]: values for index, *values in found}
 
-    def _counting(self, db: D, changes: list[Row], horizon: float) -> list[Row]:
+    def _counting(self, db: D, changes: list[Row], horizon: float, identify: Callable[[Row], object]) -> list[Row]:
         """Return the changes that are not older than what their key has by then."""
-        identities = [repr(key) for key, _, _ in changes]
+        identities = [*map(identify, map(itemgetter(0), changes))]
         by_key = dict(zip(identities, changes, strict=True))
         known = dict(zip(by_key, self._known_times(db, [*by_key.values()]), strict=True))
         counting = []
@@ -277,7 +291,7 @@ class Changes(ABC, Generic[D]):
             self._destination.warn(f"{self._destination.where}: {unknown}", ARRIVAL_ORDER)
         return -inf if recorded is None else recorded
 
-    def _record(self, db: D, times: list[Row]) -> None:
+    def _record(self, db: D, times: list[Row], are_exact: bool = False) -> None:
         """Store rows of a key, its time, whether it is deleted, and its exact text if the table has those."""
         keys = ", ".join(f"given.{name}" for name in self._numbered)
         values = f"{self._after_key(1, 'DOUBLE PRECISION')}, {self._after_key(2, 'INTEGER')}"
@@ -287,9 +301,8 @@ class Changes(ABC, Generic[D]):
         exact = {"exact": self._after_key(3, "TEXT")} if self._has_exact_texts else {}
         insert = f"INSERT INTO {self._times} SELECT {', '.join([keys, values, seen, *exact.values()])} FROM"
         replace = on_conflict(("time", "deleted", "seen", *exact), self._numbered)
-        stored = self._query(
-            db, insert, times, f"{self._join_table()} WHERE TRUE{replace} RETURNING {listed(self._numbered)}"
-        )
+        returning = "" if are_exact else f" RETURNING {listed(self._numbered)}"
+        stored = self._query(db, insert, times, f"{self._join_table()} WHERE TRUE{replace}{returning}")
         if len(set(map(repr, stored))) < len(stored):
             raise ValueError(_TWO_SPELLINGS)
 
@@ -354,7 +367,7 @@ class Changes(ABC, Generic[D]):
 
     @abstractmethod
     def _prepare_times(self, db: D) -> None:
-        """Create the times table, with an index of its marks, unless it exists."""
+        """Create the times table, with an index of its marks, unless it exists. Set `_exact_types`."""
 
     @abstractmethod
     def _remove_times(self, db: D) -> None:

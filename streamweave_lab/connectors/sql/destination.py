@@ -22,8 +22,8 @@ from contextlib import AbstractContextManager
 from datetime import date, datetime
 from decimal import Decimal
 from functools import cached_property, partial
-from itertools import chain
-from operator import itemgetter
+from itertools import chain, compress
+from operator import itemgetter, not_
 from typing import Any, Generic, TypeVar
 from uuid import UUID
 
@@ -175,7 +175,7 @@ class TableDestination(ABC, Generic[D]):
         if self._watch and self._rule.is_plain:
             self._watch.note(map(itemgetter(*self._key_places), rows), times)
         elif self._watch:
-            self._watch.note((tuple(key) for key, _, _ in rows), times)
+            self._watch.note(map(tuple, map(itemgetter(0), rows)), times)
 
     def _note_first_row(self, rows: list[Row], times: Sequence[float]) -> None:
         for row, time in zip(rows, times, strict=True):
@@ -225,8 +225,35 @@ class TableDestination(ABC, Generic[D]):
         """Return the rows of a batch of plain dicts, or None if any item needs `row`. This is many times faster."""
         if self._feed_rows:
             return self._feed_rows.rows(items)
-        rows = self._plain_rows(items) if self._rule.delete is None and self._rule.version is None else None
-        return [[self.key_cells(row), None, row] for row in rows] if rows and self._rule.by_time else rows
+        return self._plain_rows(items) if self._is_plain else self._changes_of(items)
+
+    def _changes_of(self, items: list[Any]) -> list[Row] | None:
+        if not self.types or set(map(type, items)) != {dict}:
+            return None
+        try:
+            versions = self._version_texts(items)
+            answers = [*map(self._rule.delete, items)] if self._rule.delete else [False] * len(items)
+        except Exception:  # `row` raises it again, and only that item is refused
+            return None
+        if not PLAIN_TYPES.issuperset(map(type, answers)):
+            return None
+        upserts = [*compress(items, map(not_, answers))]
+        rows = self._plain_rows(upserts) if upserts else []
+        keys = self._simple_rows(items, self.key)
+        if rows is None or keys is None:
+            return None
+        next_row = iter(rows).__next__
+        return [
+            [[*key], version, None if deletes else next_row()]
+            for key, version, deletes in zip(keys, versions, answers, strict=True)
+        ]
+
+    def _version_texts(self, items: list[Any]) -> Sequence[str | None]:
+        if self._rule.version is None:
+            return [None] * len(items)
+        versions = [*map(self._rule.version, items)]
+        are_integers = set(map(type, versions)) == {int}  # they need no check
+        return [*map(str, versions)] if are_integers else [*map(self._version_text, items)]
 
     def _plain_rows(self, items: list[Any]) -> list[Row] | None:
         names = self.types
@@ -246,6 +273,10 @@ class TableDestination(ABC, Generic[D]):
         """Return the rows of dicts that have all columns, with simple values; None if any dict is different."""
         if self.sink.columns is None and set(map(len, items)) != {len(names)}:  # an item has more or fewer fields
             return None
+        return self._simple_rows(items, names)
+
+    def _simple_rows(self, items: list[dict[str, Any]], names: Collection[str]) -> list[Row] | None:
+        """Return the cells of some columns, among them the key; None unless all dicts have simple values for them."""
         try:
             values = map(itemgetter(*names), items)
             rows: list[Row] = list(values if len(names) > 1 else zip(values))  # one name gives no tuples by itself

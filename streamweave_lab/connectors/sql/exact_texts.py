@@ -69,8 +69,8 @@ def _restored(value: Any) -> Any:
 
 def rank_of(version: Any) -> float | None:
     """Return a float that is never less for a later version; None for texts and lists, which no float can order."""
+    if isinstance(version, (int, float, Decimal)):
+        return float(version)
     if isinstance(version, datetime):
         return (version if version.tzinfo else version.replace(tzinfo=UTC)).timestamp()
-    if isinstance(version, date):
-        return float(version.toordinal())
-    return float(version) if isinstance(version, int | float | Decimal) else None
+    return float(version.toordinal()) if isinstance(version, date) else None

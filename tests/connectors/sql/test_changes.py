@@ -116,6 +116,29 @@ def test_the_database_decides_which_keys_are_equal(table, key_type, newest):
     assert table.numbers() == [2 if newest == "arrival" else 1, 9]
 
 
+@pytest.mark.parametrize(("key_type", "one", "other"), [("TEXT COLLATE NOCASE", "a", "A"), ("INTEGER", "1", "01")])
+def test_sqlite_decides_which_texts_of_one_batch_are_equal_keys(request, tmp_path, key_type, one, other):
+    request.param = "sqlite"
+    table = table_for(request, tmp_path)
+    table.execute(f"CREATE TABLE t (k {key_type} PRIMARY KEY, n INTEGER)")
+    assert failures_of(table, [put(one, 9, 1), put(other, 5, 2)], columns=["k", "n"]) == []
+    assert table.numbers() == [1]
+
+
+@pytest.mark.parametrize("newest", ["event_time", "n"])
+def test_a_batch_loses_only_the_items_that_cannot_be_changes(table, newest):
+    def is_deletion(row):
+        return {"u": False, "d": True}[row["op"]]
+
+    good = [put(1, 1, 1), put(2, 2, 2), delete(1, 3) | {"n": 3}]
+    drive = table.driven(key="k", newest=newest, delete=is_deletion).batch([put(0, 0, 0)], [0.0])
+    odd = [put(2, 9, 9) | {"op": "unknown"}, put(None, 9, 9), delete(None, 9) | {"n": 9}, put(2, 9, 9) | {"new": 1}]
+    for item in odd:
+        drive.batch([*good, item], [1.0, 2.0, 3.0, 9.0])
+    assert [each.item for each in drive.finish().failures] == odd
+    assert rows(table) == [(0, 0), (2, 2)]
+
+
 def test_a_key_may_have_several_columns_and_odd_values(table):
     log = [row | {"k": f"it's\t%s?\\{row['k'] % 7}", "Da y?": date(2024, 1, 1 + row["k"] // 7)} for row in shuffled()]
     for part in (log[:1], log[1:200], log[200:]):

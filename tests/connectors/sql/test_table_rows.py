@@ -107,7 +107,7 @@ def test_a_deletion_needs_only_its_key():
     deletion, change = table.row({"b": DAY, "more": 0}), table.row({"a": 1, "b": 2})
     assert (deletion, change) == ([["2024-01-02"], None, None], [[2], None, (1, 2)])
     assert (table.item(deletion), table.item(change)) == ({"b": "2024-01-02"}, {"a": 1, "b": 2})
-    assert table.rows([{"a": 1, "b": 2}]) is None
+    assert table.rows([{"b": DAY, "more": 0}, {"a": 1, "b": 2}]) == [deletion, change]
 
 
 @pytest.mark.parametrize("in_a_batch", [False, True])

@@ -16,8 +16,7 @@ from streamweave_lab.state.stores.postgres.session import Statements
 if TYPE_CHECKING:
     from streamweave_lab.connectors.sql.postgres.destination import PostgresDestination
 
-_COLUMNS = """SELECT attname::text, format_type(atttypid, atttypmod) FROM pg_attribute
-    WHERE attrelid = ?::bigint::oid AND attnum > 0 AND NOT attisdropped"""
+_EXACT_TYPES = {"int2": (int,), "int4": (int,), "int8": (int,)}
 _ZONED_TEXT = r"^[0-9]{4}-[0-9-]{5} [0-9:.]+[-+][0-9:]+$"
 """A timestamptz as PostgreSQL writes it by default, in any zone."""
 
@@ -27,7 +26,18 @@ class PostgresChanges(Changes[Statements]):
 
     _destination: PostgresDestination
     _base_types: dict[str, str]
-    """The type of each time column, also if that is a domain."""
+    """The type of each column, also if that is a domain."""
+    _typed_table: object = None
+    """The target and its columns when `_base_types` was looked up."""
+
+    def _key_types(self, db: Statements) -> list[str]:
+        """Return the base types of the key. Look up `_base_types` if the table has changed."""
+        target = self._destination.target
+        if self._typed_table != (target, self._columns):
+            names = [*self._columns, *self._key]
+            self._base_types = dict(zip(names, target.types(db, names), strict=True))
+            self._typed_table = target, self._columns
+        return [self._base_types[name] for name in self._key]
 
     def _lock(self, db: Statements) -> None:
         db.execute("SELECT pg_advisory_xact_lock(hashtext(?))", (f"streamweave_lab {self._times}",))
@@ -53,17 +63,17 @@ class PostgresChanges(Changes[Statements]):
         return f"({' OR '.join(tests)})"
 
     def _columns_of(self, db: Statements, table: str) -> dict[str, str]:
-        return dict(db.execute(_COLUMNS, (self._destination.target.oid_beside(db, table),)).fetchall())
+        return self._destination.target.columns_beside(db, table)
 
     def _prepare_times(self, db: Statements) -> None:
         target = self._destination.target
-        names = self._time_columns()
-        self._base_types = dict(zip(names, target.types(db, names), strict=True))
+        self._exact_types = [_EXACT_TYPES.get(name, ()) for name in self._key_types(db)]
         wanted = [self._columns.get(name, "text") for name in self._key]
-        if target.create(db, self.times_name, self._times_columns(wanted)):
+        present = self._columns_of(db, self.times_name)
+        if not present and target.create(db, self.times_name, self._times_columns(wanted)):
             db.execute(f"CREATE INDEX ON {self._times} (time) WHERE deleted = 1")
             target.share_with_writers(db, self.times_name, of_schema=False)  # its keys are the user's data
-        present = self._columns_of(db, self.times_name)
+        present = present or self._columns_of(db, self.times_name)
         for name, sql_type in zip(self._numbered, wanted, strict=True):
             if present[name] != sql_type:
                 db.execute(f"ALTER TABLE {self._times} ALTER {name} TYPE {sql_type} USING {name}::text::{sql_type}")
@@ -76,7 +86,7 @@ class PostgresChanges(Changes[Statements]):
         if not given:
             return []
         others = len(given[0]) - len(self._key)
-        types = self._destination.target.types(db, self._key) + [""] * others
+        types = self._key_types(db) + [""] * others
         text = cells.copy_text(fitted(given, types), [*map(cells.kind_of, types)], db.raw.info.timezone)
         # A first row gives the others their types. A cast would cut a long key short, and so find another row.
         typed = [
@@ -84,4 +94,5 @@ class PostgresChanges(Changes[Statements]):
         ]
         start = f"{before} (VALUES ({', '.join(typed + ['NULL'] * others)}), ".encode()
         end = f" OFFSET 1) AS given {after}".encode()
-        return db.raw.execute(start + cells.values_text(text.split(b"\n")[:-1]) + end).fetchall()
+        cursor = db.raw.execute(start + cells.values_text(text.split(b"\n")[:-1]) + end)
+        return [] if cursor.rownumber is None else cursor.fetchall()

@@ -34,6 +34,8 @@ _COLUMN_TYPES = """WITH RECURSIVE types (place, oid, is_array) AS (
     WHERE typtype <> 'd' AND typcategory <> 'A'"""
 """Gives the position of each named column (from 1), whether it is an array, and its base type. The recursion unwraps
 domains (typtype 'd') and arrays (typcategory 'A'). The parameters are the column names and the table's oid."""
+_COLUMNS = f"""SELECT attname::text, format_type(atttypid, atttypmod) FROM pg_attribute
+    WHERE attrelid = {_OID_IN_SCHEMA} AND attnum > 0 AND NOT attisdropped"""  # noqa: S608 - it has only constants
 _WRITING_ROLES = """SELECT DISTINCT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END FROM (
         SELECT (aclexplode(coalesce(nspacl, acldefault('n', nspowner)))).* FROM pg_namespace
         WHERE nspname = ?::text::name
@@ -70,6 +72,10 @@ class Target(NamedTuple):
         """Return the oid of a table in the same schema, or None if there is none."""
         oid: int | None = db.execute(f"SELECT {_OID_IN_SCHEMA}::bigint", (self.schema, table)).fetchone()[0]
         return oid
+
+    def columns_beside(self, db: Database, table: str) -> dict[str, str]:
+        """Return the SQL type of each column of a table in the same schema; nothing if there is no such table."""
+        return dict(db.execute(_COLUMNS, (self.schema, table)).fetchall())
 
     def types(self, db: Database, names: Sequence[str]) -> list[str]:
         """Return the name of each column's type, such as "int4" or "array text"."""

@@ -16,6 +16,7 @@ _KEY_TYPE = """SELECT iif(upper(type) = 'ANY', '', type) || coalesce(' COLLATE '
         WHERE i."unique" AND x.name = c.name), '')
     FROM pragma_table_info(?1) AS c WHERE name = ?2 COLLATE NOCASE"""
 """Gives the type and the collation by which a table compares a column of its key."""
+_EXACT_TYPES = {"": (int, str), "TEXT": (int, str), "INTEGER": (int,), "INT": (int,), "BIGINT": (int,)}
 
 
 class SQLiteChanges(Changes[sqlite3.Connection]):
@@ -26,7 +27,9 @@ class SQLiteChanges(Changes[sqlite3.Connection]):
 
     def _prepare_times(self, db: sqlite3.Connection) -> None:
         found = [db.execute(_KEY_TYPE, (self._name, name)).fetchone() for name in self._key]
-        columns = self._times_columns([row[0] if row else "" for row in found])
+        key_types = [row[0] if row else "" for row in found]
+        self._exact_types = [_EXACT_TYPES.get(each.upper().removesuffix(" COLLATE BINARY"), ()) for each in key_types]
+        columns = self._times_columns(key_types)
         db.execute(f"CREATE TABLE IF NOT EXISTS {self._times} ({columns}) WITHOUT ROWID")
         index = quote(f"{self.times_name}_marks")
         db.execute(f"CREATE INDEX IF NOT EXISTS {index} ON {self._times} (time) WHERE deleted = 1")
