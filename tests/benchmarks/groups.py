@@ -43,6 +43,7 @@ MODULES = (
     "rules",
     "postgres_table",
     "changing_tables",
+    "costly_sinks",
     "lakes",
     "redis_streams",
     "kafka",

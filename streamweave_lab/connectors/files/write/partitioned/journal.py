@@ -2,6 +2,9 @@
 
 As in `SpoolJournal`, rows go to their spools at once, and making files is a chore for the sink's thread. A spool is
 open only during a write, so any number of keys needs one open file.
+
+Opening a spool costs as much as many rows. So with many open parts, rows are *held* in memory for up to a second, and
+written as a chore. They are also written before a checkpoint is committed, and before a file is finished.
 """
 
 from __future__ import annotations
@@ -10,8 +13,9 @@ import os
 from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from itertools import islice
+from itertools import chain, islice
 from math import inf
+from operator import itemgetter
 from pathlib import Path
 from threading import Lock
 from typing import Any, cast
@@ -28,11 +32,20 @@ from streamweave_lab.connectors.files.write.partitioned.recovery import check_pa
 from streamweave_lab.connectors.files.write.partitioned.spools import PartitionSpools
 from streamweave_lab.connectors.files.write.spooled.journal import MUCH_BYTES, LockedSpools
 from streamweave_lab.connectors.files.write.spooled.taking_back import take_back_files
+from streamweave_lab.grouping import grouped
 from streamweave_lab.state.file_errors import explain_errors
 from streamweave_lab.state.system_files import sync_file, sync_folder
 
 _MANY_FILES = 50
 """The event loop does not finish or look at more files than this in one piece."""
+_MANY_OPEN = 200
+"""With more open parts, rows are held."""
+_HOLD_SECONDS = 1.0
+_HOLD_BYTES = 1 << 25
+_BYTES_OF_A_PIECE = 200
+"""The memory that a held piece needs besides its rows."""
+
+_Writes = list[tuple[Piece, bytes]]
 
 
 class PartitionJournal(LockedSpools):
@@ -49,6 +62,11 @@ class PartitionJournal(LockedSpools):
         self._unsynced: dict[int, bool] = {}
         """The spools that have rows which may not be on the disk, and whether their notes are new too."""
         self._unsynced_lock = Lock()
+        self._held: list[_Writes] = []
+        """The pieces of each `append` that are not in their spools yet. The event loop only adds to its end."""
+        self._held_lock = Lock()
+        self._held_bytes = 0
+        self._held_until = inf
         self._has_ended = False
 
     def begin(self) -> None:
@@ -80,16 +98,13 @@ class PartitionJournal(LockedSpools):
         """Write all rows, or none."""
         self._save_schema()
         plan = self._parts.plan(pending.rows, self._sink.clock.wall())
-        try:
-            with explain_errors(self._spools.path, "written"):
-                for piece, (part, data) in plan.items():
-                    self._write(piece, data)
-                    part.checksum = crc32(data, part.checksum or 0)
-        except BaseException:
-            for piece in plan:
-                with suppress(OSError):
-                    os.truncate(self._spools.spool(self._writer, piece.number), piece.offset)
-            raise
+        writes = [(piece, data) for piece, (_, data) in plan.items()]
+        if self._held or max(len(plan), len(self._parts.by_key)) > _MANY_OPEN:
+            self._hold(writes)
+        else:
+            self._write_all_or_none(writes)
+        for part, data in plan.values():
+            part.checksum = crc32(data, part.checksum or 0)
         self._parts.accept(plan)
         self._finish_later(plan)
         self.look()
@@ -100,7 +115,8 @@ class PartitionJournal(LockedSpools):
         now = self._sink.clock.wall()
         self._finish_later(self._parts.end_old(now))
         seconds = self._parts.deadline() - now
-        self.due = self._sink.clock.now() + seconds if seconds < inf else None
+        due = min(self._sink.clock.now() + seconds, self._held_until if self._held else inf)
+        self.due = due if due < inf else None
 
     def next_chore(self) -> Callable[[], None] | None:
         """Return the work of finishing the files that are full, or that event time has passed."""
@@ -108,6 +124,8 @@ class PartitionJournal(LockedSpools):
             self._finish_later(self._parts.end_passed())
         if self._full:
             return self._finish_files
+        if self._held and (self._held_bytes > _HOLD_BYTES or self._held_until <= self._sink.clock.now()):
+            return self._write_held
         return self._replace_without_rows if self._has_ended and self._must_replace_without_rows() else None
 
     def has_much_work(self, mark: Mark | None) -> bool:
@@ -127,6 +145,7 @@ class PartitionJournal(LockedSpools):
 
     def sync(self) -> None:
         """Wait until all rows are on the disk."""
+        self._write_held()
         with self._unsynced_lock:
             numbers = list(self._unsynced)
         for number in numbers:
@@ -149,6 +168,7 @@ class PartitionJournal(LockedSpools):
         check_parts(self._sink, self._spools, mark)
 
     def _finish_all(self) -> None:
+        self._write_held()
         parts = self._parts.by_key  # they stay in the mark, for a resume
         self._full += (part.number for part in parts.values())
         if self._is_abandoned and self._replacement.has_plan:
@@ -160,14 +180,40 @@ class PartitionJournal(LockedSpools):
     def _replaces_old_files(self, number: int) -> bool:
         return self._replacement.has_old_files(self._spools.note(self._writer, number).key)
 
-    def _write(self, piece: Piece, data: bytes) -> None:
-        path = self._spools.spool(self._writer, piece.number)
-        if not piece.offset:
-            add_line(path.with_suffix(".note"), [piece.key], is_durable=False)
-        with path.open("r+b" if piece.offset else "wb") as spool:
-            spool.seek(piece.offset)
-            spool.write(data)
-        self._note_unsynced(piece.number, is_new=not piece.offset)
+    def _hold(self, writes: _Writes) -> None:
+        if not self._held:
+            self._held_bytes = 0
+            self._held_until = self._sink.clock.now() + _HOLD_SECONDS
+        self._held.append(writes)
+        self._held_bytes += sum(len(data) + _BYTES_OF_A_PIECE for _, data in writes)
+
+    def _write_held(self) -> None:
+        """Write the held rows, from any thread. After an error, the next call writes all of them again."""
+        with self._held_lock:
+            held = self._held.copy()
+            self._write(chain.from_iterable(held))
+            del self._held[: len(held)]
+
+    def _write_all_or_none(self, writes: _Writes) -> None:
+        try:
+            self._write(writes)
+        except BaseException:
+            for piece, _ in writes:
+                with suppress(OSError):
+                    os.truncate(self._spools.spool(self._writer, piece.number), piece.offset)
+            raise
+
+    def _write(self, writes: Iterable[tuple[Piece, bytes]]) -> None:
+        """Open each spool once, and write its pieces, which follow each other."""
+        with explain_errors(self._spools.path, "written"):
+            for number, own in grouped((write[0].number, write) for write in writes).items():
+                path, (first, _) = self._spools.spool(self._writer, number), own[0]
+                if not first.offset:
+                    add_line(path.with_suffix(".note"), [first.key], is_durable=False)
+                with path.open("r+b" if first.offset else "wb") as spool:
+                    spool.seek(first.offset)
+                    spool.writelines(map(itemgetter(1), own))
+                self._note_unsynced(number, is_new=not first.offset)
 
     def _note_unsynced(self, number: int, *, is_new: bool) -> None:
         with self._unsynced_lock:
@@ -185,6 +231,7 @@ class PartitionJournal(LockedSpools):
 
     def _finish_files(self) -> None:
         """Finish each full file. After an error, the next call does the rest."""
+        self._write_held()
         while self._full:
             self._spools.finish(self._writer, self._full[0], self._schema or self._spools.format.schema)
             with self._unsynced_lock:

@@ -49,7 +49,7 @@ _LENGTH_BYTES = 4
 _length_at = Struct(">I").unpack_from
 _PROBES = 200
 """How many values of a column are looked for again, which is quicker than counting all distinct ones."""
-_FEWEST_IN_COLUMNS = 200
+_FEWEST_IN_COLUMNS = 400
 """Fewer rows are decoded more quickly one by one."""
 
 

@@ -328,7 +328,9 @@ class Spools:
 
     def discard(self, writer: str, number: int) -> None:
         """Remove a spool and all drafts of its file."""
-        for file in (*self.counts.folder.glob(f"{number}-*.draft"), self.spool(writer, number)):
+        # A pattern with the number in it would have to be compiled for each file.
+        drafts = [file for file in self.counts.folder.glob("*.draft") if file.name.startswith(f"{number}-")]
+        for file in (*drafts, self.spool(writer, number)):
             patiently(partial(file.unlink, missing_ok=True))
 
     def restore_schema(self, schema: Any) -> None:

@@ -299,3 +299,52 @@ def test_the_check_before_a_resume_refuses_other_columns_even_if_no_file_is_open
     state = crashed(CSVFile("out", tmp_path / "{k}.csv", partition_by="k", max_rows=1), "a", "")
     with pytest.raises(StateError, match="other columns"):
         checked(CSVFile("out", tmp_path / "{k}.csv", partition_by="k", max_rows=1, columns=["k", "other"]), state)
+
+
+# --- Many open files ---
+
+
+@pytest.fixture
+def holding(path, monkeypatch):
+    """A sink with too many open files, whose spools have the rows 0 and 1."""
+    monkeypatch.setattr(journal, "_MANY_OPEN", 2)
+    return Drive(by_k(path)).batch(keyed("ab")).batch(keyed("cab", 2)).batch(keyed("a", 5))
+
+
+def spooled_rows(path):
+    return sum(spool.read_bytes().count(b"\n") for spool in path.parent.rglob("*.spool"))
+
+
+def test_the_rows_of_many_files_reach_their_spools_within_a_second(path, holding):
+    holding.sleep(0.5).batch(keyed("b", 6)).sleep(0.25)
+    assert spooled_rows(path) == 2
+    holding.sleep(0.25)
+    assert (spooled_rows(path), holding.alarms) == (7, [])
+    holding.batch(keyed("c", 7)).finish()
+    assert written(path.parent) == {"a.jsonl": [0, 3, 5], "b.jsonl": [1, 4, 6], "c.jsonl": [2, 7]}
+
+
+def test_only_so_many_bytes_are_held(path, holding, monkeypatch):
+    monkeypatch.setattr(journal, "_HOLD_BYTES", 1000)
+    holding.batch(keyed("b", 6))
+    assert spooled_rows(path) == 7
+    holding.batch(keyed("b", 7))
+    assert spooled_rows(path) == 7
+    holding.finish()
+
+
+def test_a_checkpoint_has_the_held_rows_even_if_their_first_write_has_failed(path, holding, monkeypatch):
+    state = state_of(holding)
+    with monkeypatch.context() as patch:
+        patch.setattr(journal.PartitionJournal, "_note_unsynced", fill_disk)
+        with pytest.raises(OSError, match="No space"):
+            holding.node._driver.sync()
+    holding.node._driver.sync()
+    kill(holding.batch(keyed("a", 9)))
+    resume(by_k(path), state).batch(keyed("c", 6)).finish()
+    assert written(path.parent) == {"a.jsonl": [0, 3, 5], "b.jsonl": [1, 4], "c.jsonl": [2, 6]}
+
+
+def test_a_stop_writes_the_held_rows(path, holding):
+    holding.node.closed()
+    assert written(path.parent) == {"a.jsonl": [0, 3, 5], "b.jsonl": [1, 4], "c.jsonl": [2]}
