@@ -85,7 +85,8 @@ class Block:
 
     def has_more_texts(self, name: str, than: int) -> bool:
         """Return whether the dictionary or the first rows of a column have more different texts. Raises: NeedsRows."""
-        if not self.has_texts(name):
+        known = self.known_labels.get(name)  # those of the source's latest block, which spare a new look
+        if (known is not None and len(known.values) <= than) or not self.has_texts(name):
             return False
         column = self._existing_column(name)
         return len(column.dictionary if isinstance(column, pa.DictionaryArray) else column[: 2 * than].unique()) > than

@@ -61,11 +61,13 @@ def _coded_texts(operand: Expression, columns: Columns) -> tuple[Any, Any | None
 
 
 def _among_texts(expression: Expression, columns: Columns) -> Vector | None:
-    """Return which rows have one of the `sought_texts`; None if labels should be compared instead."""
+    """Return which rows have one of the `sought_texts`; None if the expression must be applied to each value."""
     operand, choices = expression.operands[0], sought_texts(expression)
-    # The labels of a few texts are cheap, and later nodes reuse them.
-    if not choices or not columns.block.has_more_texts(operand.operands[0], FEW_TEXTS):
+    if not choices:
         return None
+    # The labels of a few texts are cheap, and later nodes reuse them.
+    if not columns.block.has_more_texts(operand.operands[0], FEW_TEXTS):
+        return _among_labels(values_of(operand, columns), choices)
     if (coded := _coded_texts(operand, columns)) is None:
         return None
     import pyarrow.compute as pc  # it is slow to import
@@ -80,6 +82,14 @@ def _among_texts(expression: Expression, columns: Columns) -> Vector | None:
         return Vector("bool", values, null_mask(texts) if texts.null_count else None)
     rows = vector_of("the codes", codes)
     return Vector("bool", values.take(rows.values), rows.missing)
+
+
+def _among_labels(vector: Vector, choices: list[str]) -> Vector | None:
+    labels = vector.labels
+    if labels is None or len(labels) > len(vector.values) or set(map(type, labels)) != {str}:
+        return None
+    answers = np.array([*map(set(choices).__contains__, labels)])
+    return Vector("bool", answers.take(vector.values), vector.missing)
 
 
 def is_null(expression: Expression, columns: Columns) -> Vector:
