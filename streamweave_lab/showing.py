@@ -16,9 +16,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta
-from difflib import get_close_matches
 from functools import partial
-from html import escape
 from itertools import islice
 from math import isfinite
 from traceback import FrameSummary, format_exception, format_list, format_tb, walk_tb
@@ -146,6 +144,8 @@ def some_of(values: Sequence[object], most: int = 10) -> str:
 
 def did_you_mean(name: str, known: Iterable[str], otherwise: str, spelt: Callable[[str], str] = str) -> str:
     """Return the question whether the most similar known name was meant; `otherwise` if none is similar."""
+    from difflib import get_close_matches  # only errors need it
+
     close = get_close_matches(name, known, n=1)
     return f"did you mean {spelt(close[0])}?" if close else otherwise
 
@@ -434,6 +434,7 @@ def text_table(summary: str, header: Sequence[str], rows: Sequence[Sequence[str]
 
 def html_table(summary: str, header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     """Return the same as `text_table`, for a notebook."""
+    from html import escape  # only notebooks need it
 
     def line(tag: str, cells: Sequence[str]) -> str:
         style = "text-align:left;white-space:pre-wrap;font-family:var(--jp-code-font-family,monospace)"

@@ -20,6 +20,14 @@ def test_the_import_loads_no_heavy_package_and_no_window():
     assert sw.Window.__module__ not in loaded
 
 
+def test_a_run_without_settings_builds_no_configuration_but_a_class_of_a_user_is_built_at_once():
+    code = """import streamweave_lab as sw
+sw.Graph("g", sw.Replay("numbers", [1]) >> sw.Count("count")).run_to_end()
+class Own(sw.Config): pass
+print(sw.Config.__pydantic_complete__, Own.__pydantic_complete__)"""
+    assert printed_by(code) == "False True\n"
+
+
 def test_every_operator_is_found_by_its_name():
     assert [getattr(operators, name).__name__ for name in operators.__all__] == operators.__all__
 

@@ -108,6 +108,7 @@ class Config(BaseModel):
         validate_default=True,
         allow_inf_nan=False,
         populate_by_name=True,
+        defer_build=True,  # taken back below
     )
 
     schema_version: ClassVar[int] = 1
@@ -263,6 +264,11 @@ class NoSettings(Config):
             )
             raise ConfigError(str(origin.path), (problem,))
         return super()._read(origin, nodes)
+
+
+# Building these two would take an eighth of the import, and most programs use neither. A user's class is built at once,
+# so that a mistake in it shows where it is written.
+del Config.model_config["defer_build"], NoSettings.model_config["defer_build"]
 
 
 def respelt(config: Config, nodes: Collection[str]) -> Config:

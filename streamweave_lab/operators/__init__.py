@@ -4,13 +4,11 @@ Read `map.py` first: it has the simplest nodes. `clocked/` has those that wait f
 `reshaping/` the nodes that change columns, `windows/` the windows and aggregates, and `replay/` the source for
 iterables. `keyed/` keeps state by key, `contents/` inspects that state, and `values/` copies and converts values.
 
-A program needs only a few nodes, so `__getattr__` below imports all but Replay on first use.
+A program needs only a few nodes, so `__getattr__` below imports each on first use.
 """
 
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
-
-from streamweave_lab.operators.replay.replay import Replay
 
 if TYPE_CHECKING:
     from streamweave_lab.operators.calls.call import Call
@@ -33,6 +31,7 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.keyed.per_key import PerKey
     from streamweave_lab.operators.map import Filter, FlatMap, Map, MapAsync
     from streamweave_lab.operators.reduce import Reduce
+    from streamweave_lab.operators.replay.replay import Replay
     from streamweave_lab.operators.reshaping.assign import Assign
     from streamweave_lab.operators.reshaping.lookup import Lookup
     from streamweave_lab.operators.reshaping.select import Select
@@ -146,6 +145,7 @@ _NAMES_BY_MODULE = {
     "map": ("Filter", "FlatMap", "Map", "MapAsync"),
     "combining.merge": ("Merge", "Zip"),
     "keyed.per_key": ("PerKey",),
+    "replay.replay": ("Replay",),
     "reduce": ("Reduce",),
     "rolling.rolling": ("Rolling", "previous"),
     "top_k": ("Ranking", "TopK"),

@@ -11,7 +11,6 @@ import sys
 import threading
 from collections.abc import Callable
 from contextvars import Context, copy_context
-from html import escape
 from typing import Any
 
 
@@ -75,6 +74,8 @@ class Session:
             return
         print(text, file=sys.__stderr__, flush=True)
         if is_warning:
+            from html import escape  # it is slow to import
+
             # marimo keeps code and errors from the visitors of an app, and the text may quote items.
             shown = "A run has failed or warns. The server's log has the details." if self.is_app else escape(text)
             toast = private("_messaging.notification").AlertNotification(run or "streamweave_lab", shown, "danger")
