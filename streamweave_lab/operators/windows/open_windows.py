@@ -36,9 +36,11 @@ from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.values.exact_time import Grid, common, last_instant
 from streamweave_lab.operators.windows import dealing
+from streamweave_lab.operators.windows.on_columns.packed_keys import PackedView
 from streamweave_lab.operators.windows.sizes import Sliding, Tumbling
 from streamweave_lab.operators.windows.window_state import (
     KEEP_ITEMS,
+    Due,
     DuePane,
     TrackedAccumulators,
     WindowOptions,
@@ -81,12 +83,14 @@ class EventTimeState(WindowState):
         """Return how many panes were not sent yet."""
         return _count_panes(window for window in self.windows.all() if not window.sent)
 
-    def _closing(self, due: list[OpenWindow]) -> Iterator[DuePane | None]:
+    def _closing(self, due: list[OpenWindow]) -> Iterator[Due]:
         """Yield the panes of the windows that are due, and then free the closed ones."""
         for window in due:
             time = last_instant(window.end)  # the event time of its results
             # This yields each pane, and subtracts the window's items from `node.holds` on the way.
-            yield from self.counting_down(window.panes, window.start, window.end, time, window.item_count)
+            yield from self.counting_down(
+                window.panes, window.start, window.end, time, window.item_count, window.packed
+            )
             if self.options.allowed_lateness:
                 self.windows.rejoin(window)
                 window.touch(window.panes)  # the window stays open, and a fold's `result` may change an accumulator
@@ -129,7 +133,15 @@ class EventTimeState(WindowState):
 
     def state_views(self) -> Iterable[StateView]:
         """Return a view of each window, by which a user can inspect its panes."""
-        return (StateView(each.panes, partial(self.describe, (each.start, each.end))) for each in self.windows.all())
+        for window in self.windows.all():
+            describe = partial(self.describe, (window.start, window.end))
+            yield StateView(window.panes, describe) if window.packed is None else PackedView(window.packed, describe)
+
+    def unpacking(self) -> Iterator[None]:
+        """Give all packed panes their usual accumulators."""
+        for window in self.windows.all():
+            if window.packed is not None:
+                yield from window.packed.unpacking()
 
     def snapshot(self) -> Any:
         """Return the frontier and the open windows."""
@@ -188,6 +200,8 @@ class OpenWindow:
     """How many items have this as their last window. The node counts them in `holds` until it is sent."""
     table: KeyedTable | None = None
     """Tracks the changed panes for checkpoints. None until one needs it, as many windows close before that."""
+    packed: Any = None
+    """The PackedPanes, once a batch of columns has packed some of the panes."""
 
     def bounds_and_panes(self) -> tuple[float, float, dict[Any, Any], Callable[[Any], Any]]:
         """Return for one batch: start, end, panes, and a function that touches a key and returns its accumulator."""
@@ -300,6 +314,11 @@ class OpenWindows:
             self._around_watermark = self._size.bounds(time.watermark)
             start, _ = self._around_watermark
         return time < start
+
+    def packed_at(self, instant: float) -> Any:
+        """Return the PackedPanes of the last window of `instant`, if it is open and has them."""
+        window = self._windows.get(self._size.bounds(instant)[0])
+        return window and window.packed
 
     def at(self, instant: float) -> OpenWindow:
         """Return the last window of `instant`, and open it if necessary.

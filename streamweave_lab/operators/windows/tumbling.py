@@ -19,6 +19,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from itertools import compress
 from math import inf
@@ -53,6 +54,8 @@ class TumblingState(EventTimeState):
 
     _expected_keys = 0
     """How many keys the window had that `_take_grouped` filled last. It estimates those of the next batch."""
+    packed_until = -inf
+    """The end of the last window that has packed panes."""
 
     def take(self, batch: Batch) -> None:
         """Put each item into its pane."""
@@ -62,6 +65,8 @@ class TumblingState(EventTimeState):
             return
         if self.node._outbox_for("take").rows_behind:  # the engine says that some times may be a BehindTime
             items, times = self._without_late(items, times)
+        if self.packed_until > self.windows.frontier:
+            self._unpack(items, times)
         at_once = self.fold.at_once  # how the fold takes many values in one call, if it can
         if at_once is not None and len(items) >= _MIN_ITEMS_PER_KEY * self._expected_keys:
             behind, behind_times = self._take_grouped(items, times, at_once)
@@ -70,6 +75,16 @@ class TumblingState(EventTimeState):
         if behind:
             self.needed_rows.make_whole()
             self.take_behind(behind, behind_times)
+
+    def _unpack(self, items: list[Any], times: list[float]) -> None:
+        """Give the panes of these items their usual accumulators."""
+        keys_by_packed = _Grouped(list)
+        for item, time in zip(items, times, strict=True):
+            with suppress(Exception):  # the item will be refused
+                if packed := self.windows.packed_at(time):
+                    keys_by_packed[packed] += {self.options.key(item)}  # a set, to leave out unhashable keys
+        for packed, keys in keys_by_packed.items():
+            packed.unpack(keys)
 
     def _without_late(self, items: list[Any], times: list[float]) -> tuple[list[Any], list[float]]:
         """Send the late items by the port `late`, and return the others with their times.

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import math
 import warnings
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from operator import itemgetter
@@ -316,8 +317,6 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Se
                 f"every {size.every:g} s; that is much work for each item, so choose a greater every=",
                 stacklevel=2,
             )
-        self._has_kernel = isinstance(size, Tumbling | Sliding) and has_kernels(how, WINDOW_KERNELS)
-        """Whether NumPy can do its work on a batch of columns."""
         self._size = size
         self._key = key
         self._final = final
@@ -333,6 +332,9 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Se
             wait=allowed_lateness if final else 0.0,
             empty_for=empty_for,
         )
+        self._has_kernel = isinstance(size, Tumbling | Sliding) and has_kernels(how, WINDOW_KERNELS)
+        """Whether NumPy can do its work on a batch of columns."""
+        self._has_kernel |= isinstance(size, Session) and self._options.fits_packing
         # The engine reads these two: to place the watermarks of sources, and to advise a lag if items are late.
         self.window_granularity = granularity_of(size, allowed_lateness)
         self._late_rule = LateRule(size, allowed_lateness) if isinstance(size, Tumbling | Sliding | Session) else None
@@ -485,6 +487,7 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Se
         from streamweave_lab.operators.windows.on_columns.arrival_order import watch_columns
         from streamweave_lab.operators.windows.on_columns.taking import is_quicker_as_rows, take_columns
 
+        self._state.sends_columns = self._has_kernel and self._options.fits_columns
         if not self._has_kernel or is_quicker_as_rows(self._state, len(columns)):
             self._state.needed_rows.give(self, columns, times)
             return
@@ -548,13 +551,14 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Se
         return arguments
 
     def prepare_snapshot(self) -> Iterator[None]:
-        """Do nothing: the engine itself calls the fold's `save` piece by piece. A subclass may prepare more."""
-        return iter(())
+        """Unpack what is held in arrays, piece by piece. A subclass may prepare more."""
+        return self._state.unpacking()
 
     def _state_views(self) -> Iterable[StateView]:
         return self._state.state_views()
 
     def _state_tables(self) -> Sequence[Table]:
+        deque(self._state.unpacking(), maxlen=0)
         memory = self._state.key_memory  # about keys without panes: their closed sessions, or what `empty_for` needs
         tables = self._state.tables() if memory is None else [*self._state.tables(), memory.table]
         return [*tables, self._key_ages.ages] if self._key_ages else tables
@@ -566,6 +570,7 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Se
     @returns_copy
     def snapshot(self) -> Any:
         """Return the open windows, and how far event time has advanced."""
+        deque(self._state.unpacking(), maxlen=0)
         rows = {"rows": self._state.row_maker.snapshot()} if self._state.row_maker else {}
         memory = self._state.key_memory.snapshot() if self._state.key_memory else {}
         unsent = {"unsent": self._state.unsent} if self._state.unsent else {}

@@ -17,6 +17,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
+from functools import cached_property
+from itertools import islice, repeat
 from math import inf
 from types import CoroutineType
 from typing import Any, Generic, NamedTuple, TypeVar, cast
@@ -25,7 +27,7 @@ from streamweave_lab.errors import NoEventTimeError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.combining.holding import do_in_turns
+from streamweave_lab.operators.combining.holding import PAUSE, do_in_turns
 from streamweave_lab.operators.contents.facts import Held, Items
 from streamweave_lab.operators.contents.so_far import so_far
 from streamweave_lab.operators.contents.state_views import StateView
@@ -34,7 +36,7 @@ from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.values.copies import copy_state
-from streamweave_lab.operators.values.exact_time import plus
+from streamweave_lab.operators.values.exact_time import last_instant, plus
 from streamweave_lab.operators.values.restoring import own_converted
 from streamweave_lab.operators.values.sent_copies import SentCopies
 from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
@@ -43,7 +45,12 @@ from streamweave_lab.operators.windows.folds.several import HasAggregates
 from streamweave_lab.operators.windows.key_memory import KeyMemory
 from streamweave_lab.operators.windows.late_rule import report_partly_late
 from streamweave_lab.operators.windows.on_columns.few_rows import NeededRows
-from streamweave_lab.operators.windows.on_columns.needs import narrow_fields
+from streamweave_lab.operators.windows.on_columns.needs import (
+    PACKED_KERNELS,
+    RUNNING_KERNELS,
+    has_kernels,
+    narrow_fields,
+)
 from streamweave_lab.operators.windows.quiet_keys import QuietKeys
 from streamweave_lab.operators.windows.sizes import Sliding
 
@@ -85,6 +92,17 @@ class WindowOptions:
         """Whether a pane may change after it was sent, and be sent again."""
         return self.early or self.allowed_lateness > 0
 
+    @property
+    def fits_packing(self) -> bool:
+        """Whether accumulators can be packed: the aggregates allow it, and each pane is sent only once."""
+        return has_kernels(self.how, PACKED_KERNELS) and not self.resends and self.empty_for is None
+
+    @cached_property
+    def fits_columns(self) -> bool:
+        """Whether results can be columns: they are flat, in UTC, of simple aggregates, and only of panes with items."""
+        is_simple = self.layout is not None and has_kernels(self.how, RUNNING_KERNELS)
+        return is_simple and self.empty_for is None and _zone_of(self.size) is UTC
+
 
 MakeResult = Callable[[Any, float, float, Any], Any]
 """Makes the item to send for a pane, from its key, start, end and accumulator."""
@@ -92,6 +110,27 @@ MakeResult = Callable[[Any, float, float, Any], Any]
 DuePane = tuple[Any, float, float, Any, float | None]
 """A pane to send: key, start, end, accumulator and event time."""
 
+
+class DuePanes(NamedTuple):
+    """Panes of windows in event time that are sent together, with a list for each of their members."""
+
+    keys: Sequence[Any]
+    starts: Sequence[float]
+    ends: Sequence[float]
+    accumulators: Sequence[Any]
+
+    def singly(self) -> Iterator[DuePane]:
+        """Return the panes one by one."""
+        return zip(*self, map(last_instant, self.ends), strict=True)
+
+
+Due = DuePane | DuePanes | None
+"""What the generators of panes yield. None is a chance to pause."""
+
+PANES_AT_ONCE = 1024
+"""The most panes in a DuePanes. The edge may have to make their rows in one turn."""
+_FEWEST_PANES = 100
+"""Fewer results are quicker as rows."""
 _CHUNK = 64
 """How many panes are sent before `holds` is updated, and how many objects are freed at a time."""
 
@@ -108,6 +147,8 @@ class WindowState(ABC):
     """Divides snapshots by key when a run resumes on another number of shards. Each subclass sets it."""
     key_memory: KeyMemory | None = None
     """Data about keys that have no panes any more, if any is needed. The Window saves it."""
+    sends_columns = False
+    """Whether many results may leave as one batch of columns. The node sets it once it gets columns itself."""
     _quiet_keys: QuietKeys | None = None
     """With `empty_for`, adds the empty panes of keys that have had no items lately."""
 
@@ -125,6 +166,8 @@ class WindowState(ABC):
                 is_added=lambda name: name in cast("HasAggregates", node)._added_aggregates,
             )
         self.fold, self.make_result = self.choose_fold(options.how)
+        self.may_pack = options.fits_packing
+        """Whether batches of columns may give it packed accumulators. It turns false if their values are no numbers."""
         # Sliding windows may take the parts of a batch in later turns, or give them back, so their rows are whole.
         fields = None if isinstance(options.size, Sliding) else narrow_fields(options.how, options.key)
         self.needed_rows = NeededRows(fields)
@@ -245,6 +288,10 @@ class WindowState(ABC):
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
 
+    def unpacking(self) -> Iterator[None]:
+        """Give all packed keys their usual values, and yield for pauses. `tables` and `snapshot` need those."""
+        return iter(())
+
     def keep_closed(self, promised: float) -> None:  # noqa: B027 - it is optional
         """After a resume, keep the windows closed that ended by `promised`, the frontier promised downstream before."""
 
@@ -285,13 +332,13 @@ class WindowState(ABC):
         if late:
             self.node._outbox_for("late").late([item for item, _ in late], [time for _, time in late])
 
-    def send(self, panes: Iterable[DuePane]) -> None:
+    def send(self, panes: Iterable[Due]) -> None:
         """Send a few panes at once. A pane on which `how` raises is rejected as a Pane."""
         for _ in self._sending(panes):
             pass
         self.node.flush()
 
-    def send_in_turns(self, panes: Iterable[DuePane | None], count: int = 0) -> None:
+    def send_in_turns(self, panes: Iterable[Due], count: int = 0) -> None:
         """Send any number of panes, over as many turns as it takes. None among them is only a chance to pause.
 
         `count` is their number, if that is known.
@@ -300,25 +347,36 @@ class WindowState(ABC):
         do_in_turns(self.node, self._sending(panes))
 
     def counting_down(
-        self, panes: dict[Any, Any], start: float, end: float, time: float | None, item_count: int
-    ) -> Iterator[DuePane]:
-        """Yield every pane of a window that has `item_count` items, and subtract these from `node.holds` on the way."""
+        self, panes: dict[Any, Any], start: float, end: float, time: float | None, item_count: int, packed: Any = None
+    ) -> Iterator[Due]:
+        """Yield every pane of a window that has `item_count` items, and subtract these from `node.holds` on the way.
+
+        `packed` is the window's PackedPanes, if it has any.
+        """
         node = self.node
         total = len(panes)
         left = item_count
-        for number, (key, value) in enumerate(panes.items(), 1):
-            yield key, start, end, value, time
-            if number % _CHUNK == 0 or number == total:
-                before = left
-                left = item_count * (total - number) // total  # in proportion, as the items of a pane are not counted
-                node.holds -= before - left
+        are_together = packed is not None or (self.sends_columns and total >= _FEWEST_PANES)
+        step = PANES_AT_ONCE if are_together else _CHUNK
+        keys, values = iter(panes), iter(panes.values())
+        for done in range(0, total, step):
+            count = min(step, total - done)
+            if are_together:
+                stored = [*islice(values, count)]
+                accumulators = stored if packed is None else packed.accumulators(stored)
+                yield DuePanes([*islice(keys, count)], [start] * count, [end] * count, accumulators)
+            else:
+                yield from zip(islice(keys, count), repeat(start), repeat(end), values, repeat(time))
+            before = left
+            left = item_count * (total - done - count) // total  # in proportion, as a pane's items are not counted
+            node.holds -= before - left
 
     def _send_empty(self) -> None:
         """Send the empty panes that are due for keys without items."""
         if self._quiet_keys is not None:
             do_in_turns(self.node, self._emitting(self._quiet_keys.due()))
 
-    def _sending(self, panes: Iterable[DuePane | None]) -> Iterator[None]:
+    def _sending(self, panes: Iterable[Any]) -> Iterator[None]:
         """Return the work of sending these panes, with the empty panes of quiet keys between them."""
         return self._emitting(panes if self._quiet_keys is None else self._quiet_keys.with_empty_panes(panes))
 
@@ -327,7 +385,24 @@ class WindowState(ABC):
         saved = accumulator if self.fold.save is None else self.fold.save(accumulator)
         self.unsent.append((key, start, end, copy_state(saved), time))
 
-    def _emitting(self, panes: Iterable[DuePane | None]) -> Iterator[None]:
+    def _emitting_together(self, panes: DuePanes) -> Iterator[None]:
+        """Send the results of these panes as columns if possible, and otherwise one by one."""
+        from streamweave_lab.operators.windows.on_columns.results import result_columns  # it imports NumPy
+
+        outbox: Any = self.node._outbox_for("send")
+        is_plain = not self.unsent and outbox.watermark_before is None  # else each time must carry a watermark
+        results: Any = None
+        if is_plain and self.sends_columns and self.row_maker and len(panes.keys) >= _FEWEST_PANES:
+            results = result_columns(self.options, self.row_maker, panes)
+        if results is None:
+            yield from self._emitting(panes.singly())
+            return
+        self.node.flush()  # earlier results come first
+        self.node.send("out", *results)
+        self.panes_to_send -= len(panes.keys)
+        yield from PAUSE
+
+    def _emitting(self, panes: Iterable[Due]) -> Iterator[None]:
         """Make and send the result of each pane, and yield after each for a possible pause."""
         node, make_result = self.node, self.make_result
         # This does what `node.emit` does, without a call for each result: `node._emitted` has the lists of items and
@@ -337,7 +412,9 @@ class WindowState(ABC):
         times: list[Any] = []
         unsent = self.unsent
         for pane in panes:
-            if unsent and pane is not None:
+            if isinstance(pane, DuePanes):
+                yield from self._emitting_together(pane)
+            elif unsent and pane is not None:
                 self._keep_unsent(*pane)
             elif pane is not None:
                 key, start, end, value, time = pane

@@ -30,10 +30,13 @@ from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
 from streamweave_lab.operators.windows.folds.several import Aggregates, compiled, listed
 from streamweave_lab.showing import show
 
+LATEST_QUICK_TIME = 1e10
+"""From 0 to before this time, `datetime.fromtimestamp` works on all systems."""
+
 
 def as_datetime(seconds: float, zone: tzinfo = UTC) -> datetime | None:
     """Return an event time as a datetime, and NaN as None. Raises: ValueError if no datetime can hold it."""
-    if 0 <= seconds < 1e10:  # this is quicker, but on Windows it takes only a part of all times
+    if 0 <= seconds < LATEST_QUICK_TIME:
         return datetime.fromtimestamp(seconds, zone)
     if seconds != seconds:  # NaN
         return None
@@ -61,7 +64,7 @@ class RowLayout:
         if key is not None:
             self.keys = names_of(key) or ("key",)
         key_expression = expression_of(key)
-        self._splits_key = key_expression is not None and key_expression._is_tuple
+        self.splits_key = key_expression is not None and key_expression._is_tuple
         """Whether the key is a tuple of fields, each of which gets a column."""
         taken: dict[str, str] = {}  # for each column, where it comes from, in the words of an error message
         origins = [(name, "the key") for name in self.keys]
@@ -102,7 +105,7 @@ class RowLayout:
         # `cells` are the source of the row's entries, and `lines` the statements before it.
         names: dict[str, Any] = {"moment": moment, "copy": copy}
         names |= {f"key{n}": name for n, name in enumerate(self.keys)}
-        cells = [f"key{n}: key[{n}]" if self._splits_key else f"key{n}: key" for n in range(len(self.keys))]
+        cells = [f"key{n}: key[{n}]" if self.splits_key else f"key{n}: key" for n in range(len(self.keys))]
         if self._timed:
             cells += ['"start": moment(start)', '"end": moment(end)']
         lines = [f"{listed('a', len(self._parts))} = seen"]  # "a0, a1, = seen"
@@ -188,6 +191,11 @@ class RowMaker:
             while self._unlearned:
                 with suppress(Exception):  # the fold fails for this item too, and reports it
                     self._learners[self._unlearned.pop()].learn(items[0])
+
+    def learning_result(self, name: str) -> Callable[[Any], Any] | None:
+        """Return the function that gives the result of an aggregate, if that depends on the rows before it."""
+        learner = self._learners.get(name)
+        return learner.result if isinstance(learner, _Sum) else None
 
     def read_with(self, fold: Fold[Any, Any]) -> None:
         """Learn with the parts of this fold, whose settings have their values."""

@@ -40,7 +40,7 @@ def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns:
     # A fold with `parts` stands for several aggregates, and its accumulator is a tuple of theirs.
     parts = [fold] if fold.parts is None else list(fold.parts.values())
     befores = [before] if fold.parts is None else members_of(before, len(parts))
-    values_by_expression: dict[str, _Values] = {}  # so that aggregates of the same field share its values
+    values_by_expression: dict[str, Values] = {}  # so that aggregates of the same field share its values
     afters: list[Sequence[Any]] = []
     for part, accumulators in zip(parts, befores, strict=True):
         # `part.of` reads the value to aggregate from a row, and was made from a field name or a `sw.col` expression.
@@ -49,18 +49,9 @@ def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns:
             continue
         if part.name in ("first_by", "last_by"):
             by, value = expression.operands  # as in sw.first(value, by=by)
-            values = _Values(by, groups, columns, skipped=values_of(value, columns).missing)
+            values = Values(by, groups, columns, skipped=values_of(value, columns).missing)
         else:
-            name = repr(expression)
-            # Only plain fields are shared; a computed expression is evaluated for each aggregate.
-            is_shared = (
-                name in values_by_expression
-                and expression._is_field
-                and values_by_expression[name].expression._is_field
-            )
-            if not is_shared:
-                values_by_expression[name] = _Values(expression, groups, columns)
-            values = values_by_expression[name]
+            values = shared_values(values_by_expression, expression, groups, columns)
         step = partial(_STEPS_WITH_FOLD[part.name], part) if part.name in _STEPS_WITH_FOLD else _STEPS[part.name]
         try:
             with np.errstate(all="ignore"):
@@ -75,6 +66,20 @@ def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns:
     return list(afters[0]) if fold.parts is None else list(zip(*afters, strict=True))
 
 
+def shared_values(known: dict[str, Values], expression: Expression, groups: Groups, columns: Columns) -> Values:
+    """Return the values of an expression. Aggregates of one plain field share them, through the cache `known`."""
+    if not expression._is_field:
+        return Values(expression, groups, columns)
+    if (name := repr(expression)) not in known:
+        known[name] = Values(expression, groups, columns)
+    return known[name]
+
+
+def picked(values: Sequence[Any], indexes: Array) -> list[Any]:
+    """Return the values with these indexes."""
+    return list(map(values.__getitem__, indexes.tolist()))
+
+
 def members_of(tuples: Sequence[Any], width: int) -> list[Sequence[Any]]:
     """Return the first member of each tuple, the second, and so on. `zip` would make an iterator for each tuple."""
     return [list(map(operator.itemgetter(index), tuples)) for index in range(width)]
@@ -85,7 +90,7 @@ def rows_by_group(group_of_row: Array, group_count: int) -> Array:
     return group_of_row.astype(np.min_scalar_type(group_count)).argsort(kind="stable")  # linear for up to 16 bits
 
 
-class _Values:
+class Values:
     """The values of an expression, in the rows that have one and are not `skipped`.
 
     Row indexes in the methods count only these rows. `first_of` and `last_of` give one for each group in `filled`.
@@ -132,6 +137,26 @@ class _Values:
             raise TypeError
         return self.vector.values.astype(float, copy=False)
 
+    def counted(self) -> Array:
+        """Return `counts` for an aggregate that counts, and warn if it counts False."""
+        if is_condition(self.expression) and not self.vector.values.all():
+            warn_of_counted_false(written("count", self.expression))
+        return self.counts
+
+    def differences(self, counts: Array, shifts: Array) -> Array:
+        """Return each value less the shift of its group. A group whose count is 0 gets its first value as the shift."""
+        is_new = counts[self.filled] == 0
+        shifts[self.filled[is_new]] = self.floats[self.first_of()[is_new]]
+        differences: Array = self.floats - shifts[self.of_row]
+        return differences
+
+    def extremes(self, keep: np.ufunc) -> Array:
+        """Return the greatest or least number of each group that has one."""
+        numbers = self.vector.values
+        extremes: Array = _extremes(self, numbers, keep)[self.filled]
+        # 0.0 and -0.0 are equal, and the earlier one must win.
+        return extremes if extremes.all() else numbers[self.first_of(_extreme_rows(self, keep))]
+
     def added_to(self, totals: Sequence[Any], values: Array) -> list[float]:
         """Return the total of each group after adding its `values` one by one."""
         if not {int, float}.issuperset(map(type, totals)):
@@ -168,13 +193,11 @@ class _Values:
         return [values[start:end] for start, end in pairwise([0, *ends])]
 
 
-def _count(before: Sequence[int], values: _Values) -> list[int]:
-    if is_condition(values.expression) and not values.vector.values.all():
-        warn_of_counted_false(written("count", values.expression))
-    return list(map(operator.add, before, values.counts.tolist()))
+def _count(before: Sequence[int], values: Values) -> list[int]:
+    return list(map(operator.add, before, values.counted().tolist()))
 
 
-def _sum(before: Sequence[Any], values: _Values) -> list[Any]:
+def _sum(before: Sequence[Any], values: Values) -> list[Any]:
     numbers = values.vector.values
     if values.vector.kind in ("bool", "int") and {int}.issuperset(map(type, before)):
         if largest(numbers) * len(numbers) > EXACT:  # `bincount` adds in floats, which round above 2**53
@@ -188,24 +211,22 @@ def _sum(before: Sequence[Any], values: _Values) -> list[Any]:
     return [new if count else old for old, new, count in zip(before, after, values.counts.tolist(), strict=True)]
 
 
-def _mean(before: Sequence[tuple[int, float]], values: _Values) -> list[tuple[int, float]]:
+def _mean(before: Sequence[tuple[int, float]], values: Values) -> list[tuple[int, float]]:
     """Continue `(count, total)`."""
     counts, totals = members_of(before, 2)
     return list(zip(_count(counts, values), values.added_to(totals, values.floats), strict=True))
 
 
-def _std(before: Sequence[tuple[int, float, float, float]], values: _Values) -> list[tuple[int, float, float, float]]:
+def _std(before: Sequence[tuple[int, float, float, float]], values: Values) -> list[tuple[int, float, float, float]]:
     """Continue `(count, shift, sum, sum of squares)`. The sums are of differences from `shift`, the first value."""
     counts, old_shifts, sums, squares = members_of(before, 4)
     shifts = np.array(old_shifts)
-    is_new = np.array(counts)[values.filled] == 0
-    shifts[values.filled[is_new]] = values.floats[values.first_of()[is_new]]
-    differences = values.floats - shifts[values.of_row]
+    differences = values.differences(np.array(counts), shifts)
     totals = values.added_to(sums, differences), values.added_to(squares, differences * differences)
     return list(zip(_count(counts, values), shifts.tolist(), *totals, strict=True))
 
 
-def _first(before: Sequence[Any], values: _Values) -> list[Any]:
+def _first(before: Sequence[Any], values: Values) -> list[Any]:
     after = list(before)
     is_new = np.array([after[group] is None for group in values.filled.tolist()], bool)
     for group, value in zip(values.filled[is_new].tolist(), values.at(values.first_of()[is_new]), strict=True):
@@ -213,7 +234,7 @@ def _first(before: Sequence[Any], values: _Values) -> list[Any]:
     return after
 
 
-def _last(before: Sequence[Any], values: _Values) -> list[Any]:
+def _last(before: Sequence[Any], values: Values) -> list[Any]:
     after = list(before)
     last = values.last_of(np.arange(len(values.of_row)))
     for group, value in zip(values.filled.tolist(), values.at(last), strict=True):
@@ -221,7 +242,7 @@ def _last(before: Sequence[Any], values: _Values) -> list[Any]:
     return after
 
 
-def _extremes(values: _Values, order: Array, keep: np.ufunc) -> Array:
+def _extremes(values: Values, order: Array, keep: np.ufunc) -> Array:
     """Return the greatest or least number of `order` in each group. `keep` is `np.maximum` or `np.minimum`."""
     # Begin with a number that every value beats or equals.
     start = order.min(initial=0) if keep is np.maximum else order.max(initial=0)
@@ -230,13 +251,13 @@ def _extremes(values: _Values, order: Array, keep: np.ufunc) -> Array:
     return extremes
 
 
-def _extreme_rows(values: _Values, keep: np.ufunc) -> Array:
+def _extreme_rows(values: Values, keep: np.ufunc) -> Array:
     """Return all rows that have the greatest or least value of their group."""
     order = _sort_keys(values)
     return np.flatnonzero(order == _extremes(values, order, keep)[values.of_row])
 
 
-def _best_rows(values: _Values, keep: np.ufunc) -> Array:
+def _best_rows(values: Values, keep: np.ufunc) -> Array:
     """Return the `_extreme_rows` for an aggregate that chooses one row of each group."""
     rows = _extreme_rows(values, keep)
     if len(rows) > len(values.filled):
@@ -244,16 +265,14 @@ def _best_rows(values: _Values, keep: np.ufunc) -> Array:
     return rows
 
 
-def _extreme_values(values: _Values, keep: np.ufunc) -> list[Any]:
+def _extreme_values(values: Values, keep: np.ufunc) -> list[Any]:
     """Return the greatest or least value of each group that has one."""
     if values.vector.kind in ("int", "float"):
-        extremes: list[Any] = _extremes(values, values.vector.values, keep)[values.filled].tolist()
-        if 0 not in extremes:  # else look at the rows: 0.0 and -0.0 are equal, and the earlier one must win
-            return extremes
+        return list(values.extremes(keep).tolist())
     return values.at(values.first_of(_extreme_rows(values, keep)))
 
 
-def _sort_keys(values: _Values) -> Array:
+def _sort_keys(values: Values) -> Array:
     """Return numbers that are in the same order as the values."""
     vector = values.vector
     if vector.is_cut:  # times whose nanoseconds the array lacks
@@ -270,16 +289,18 @@ def _sort_keys(values: _Values) -> Array:
     return ranks
 
 
-def _extreme(keep: np.ufunc, beats: Callable[[Any, Any], bool], before: Sequence[Any], values: _Values) -> list[Any]:
+def _extreme(keep: np.ufunc, beats: Callable[[Any, Any], bool], before: Sequence[Any], values: Values) -> list[Any]:
     """Continue a minimum or maximum. `keep` is `np.minimum` or `np.maximum`, and `beats` is `<` or `>`."""
-    after = list(before)
-    for group, value in zip(values.filled.tolist(), _extreme_values(values, keep), strict=True):
-        if after[group] is None or beats(value, after[group]):
-            after[group] = value
-    return after
+    extremes = _extreme_values(values, keep)
+    if len(extremes) < len(before):
+        spread = np.full(len(before), None)
+        spread[values.filled] = np.fromiter(extremes, object, len(extremes))
+        extremes = spread.tolist()
+    pairs = zip(before, extremes, strict=True)
+    return [new if old is None or (new is not None and beats(new, old)) else old for old, new in pairs]
 
 
-def _extreme_item(part: Fold[Any, Any], before: Sequence[Any], values: _Values) -> list[Any]:
+def _extreme_item(part: Fold[Any, Any], before: Sequence[Any], values: Values) -> list[Any]:
     """Continue `min_by` or `max_by`, whose accumulator is `(value, item)`.
 
     Making an item is slow, so the fold's own step gets only the best row of each group. A new accumulator gets the
@@ -304,7 +325,7 @@ def _extreme_item(part: Fold[Any, Any], before: Sequence[Any], values: _Values) 
     return after
 
 
-def _best_items(part: Fold[Any, Any], before: Sequence[Any], values: _Values) -> list[Any]:
+def _best_items(part: Fold[Any, Any], before: Sequence[Any], values: Values) -> list[Any]:
     """Continue `top` or `bottom`. Making an item is slow, so the fold's own step gets only the best rows of each group.
 
     It gets one more than it keeps, to see a tie for the last place, and the first row, as in `_extreme_item`.
@@ -322,7 +343,7 @@ def _best_items(part: Fold[Any, Any], before: Sequence[Any], values: _Values) ->
     return after
 
 
-def _in_order(part: Fold[Any, Any], before: Sequence[Any], places: _Values) -> list[Any]:
+def _in_order(part: Fold[Any, Any], before: Sequence[Any], places: Values) -> list[Any]:
     """Continue `first` or `last` with `by=`, whose accumulator is `(place, value)`; the place is the field `by`.
 
     Of equal places, `first` keeps the earlier row and `last` the later.
@@ -346,7 +367,7 @@ def _in_order(part: Fold[Any, Any], before: Sequence[Any], places: _Values) -> l
     return after
 
 
-def _distinct_values(_before: Sequence[set[Any]], values: _Values) -> list[list[Any]]:
+def _distinct_values(_before: Sequence[set[Any]], values: Values) -> list[list[Any]]:
     """Return the distinct values of each group's rows. Labels may come several times."""
     labels = values.vector.labels
     if labels is not None and len(labels) * values.group_count > len(values.of_row):  # few may be repeated
@@ -354,7 +375,7 @@ def _distinct_values(_before: Sequence[set[Any]], values: _Values) -> list[list[
     return values.by_group(Groups.of_codes(values.of_row, values.group_count).divided_by(values.vector).first_rows)
 
 
-def _finite_values(_before: Sequence[Sketch], values: _Values) -> list[list[Any]]:
+def _finite_values(_before: Sequence[Sketch], values: Values) -> list[list[Any]]:
     """Return the values of each group's rows, for quantiles."""
     if not np.isfinite(values.floats).all():
         raise ValueError
@@ -363,7 +384,7 @@ def _finite_values(_before: Sequence[Sketch], values: _Values) -> list[list[Any]
 
 _IN_PLACE: dict[str, Callable[[Any, list[Any]], object]] = {"count_distinct": set.update, "quantiles": Sketch.take}
 """These accumulators change in place. Their `_STEPS` only return the values, which `folded` adds with this function."""
-_STEPS: dict[str, Callable[[Sequence[Any], _Values], list[Any]]] = {
+_STEPS: dict[str, Callable[[Sequence[Any], Values], list[Any]]] = {
     "count": _count,
     "sum": _sum,
     "mean": _mean,

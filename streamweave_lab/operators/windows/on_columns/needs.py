@@ -2,8 +2,8 @@
 
 The engine asks when a run starts. Columns need built-in aggregates, and field names or `sw.col` expressions instead of
 Python functions. For example, `sw.mean("temp")` with `key="sensor"` works on columns. Where no NumPy code (a *kernel*)
-exists, as for sessions, the node makes rows of only the fields that it reads. `expression_of(f)` returns the expression
-that a function was made from, or None for the user's own.
+exists, as for `Counting`, the node makes rows of only the fields that it reads. `expression_of(f)` returns the
+expression that a function was made from, or None for the user's own.
 
 This module imports neither NumPy nor pyarrow, so that graphs without columns do not load them.
 """
@@ -19,6 +19,8 @@ from streamweave_lab.operators.windows.folds.reads import may_keep_items, reads_
 
 RUNNING_KERNELS = ("count", "first", "last", "max", "mean", "min", "std", "sum")
 """The names of the folds (aggregates) that have a kernel in Reduce."""
+PACKED_KERNELS = ("count", "max", "mean", "min", "std", "sum")
+"""Those whose accumulators can be packed into arrays. Only these have a kernel in sessions."""
 _OF_PAIRS = ("first_by", "last_by")
 """`sw.first` and `sw.last` with `by=`. Their expression is a pair: the field `by=`, and the value."""
 WINDOW_KERNELS = (*RUNNING_KERNELS, *_OF_PAIRS, "count_distinct", "max_by", "min_by", "quantiles", "top", "bottom")

@@ -30,7 +30,9 @@ from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.reduce import Accumulators
-from streamweave_lab.operators.windows.on_columns.folding import folded
+from streamweave_lab.operators.windows.on_columns.folding import folded, picked
+from streamweave_lab.operators.windows.on_columns.packed_panes import fold_packed
+from streamweave_lab.operators.windows.on_columns.packing import Packing
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow
 from streamweave_lab.operators.windows.tumbling import TumblingState
 
@@ -38,6 +40,8 @@ _Around = Callable[[float], tuple[float, float]]
 """Returns the start and the end of the interval around a time."""
 _FEW_INTERVALS = 40
 """Up to so many, comparing all times with each end is quicker than sorting them."""
+_FEWEST_PACKED = 128
+"""Packing pays if a batch has so many keys for each of its windows."""
 
 
 def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
@@ -62,7 +66,8 @@ def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
         interval_of_group = interval_of_row[groups.first_rows]
         indexes = interval_of_group.tolist()
         window_by_interval = {index: windows.at(bounds[index][0]) for index in dict.fromkeys(indexes)}
-        _fold_groups(state, on_time, groups, keys, [window_by_interval[index] for index in indexes])
+        if not _try_packed(state, on_time, groups, keys, interval_of_group, window_by_interval):
+            _fold_groups(state, on_time, groups, keys, list(map(window_by_interval.__getitem__, indexes)))
         counts = np.bincount(interval_of_group, weights=groups.sizes)  # the rows of each window
         for index, window in window_by_interval.items():
             window.item_count += int(counts[index])
@@ -71,6 +76,25 @@ def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
         state.take_behind(list(columns.at(behind)), seconds[behind].tolist())
     else:
         send_late(state, columns, times, behind)
+
+
+def _try_packed(
+    state: TumblingState, columns: Columns, groups: Groups, keys: list[Any], of_group: Array, windows: dict[int, Any]
+) -> bool:
+    """Fold the groups into packed panes if that pays and works. Otherwise unpack their panes, and return False."""
+    are_plain = state.fold.parts and all(type(window.panes) is Accumulators for window in windows.values())
+    if state.may_pack and are_plain and len(keys) >= _FEWEST_PACKED * len(windows):
+        state.packed_until = max(state.packed_until, *(window.end for window in windows.values()))
+        try:
+            fold_packed(Packing(state.fold), columns, groups, keys, of_group, windows)
+        except NeedsRows:
+            state.may_pack = False
+        else:
+            return True
+    for number, window in windows.items():
+        if window.packed is not None:
+            window.packed.unpack(picked(keys, np.flatnonzero(of_group == number)))
+    return False
 
 
 def intervals(seconds: Array, around: _Around) -> tuple[list[tuple[float, float]], Array]:

@@ -19,12 +19,15 @@ from typing import Any
 import numpy as np
 
 from streamweave_lab.columns.batch import Columns
+from streamweave_lab.columns.evaluation import values_of
 from streamweave_lab.columns.groups import by_code_and_key
 from streamweave_lab.columns.times import Times
+from streamweave_lab.columns.vector import NUMBER_KINDS
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.on_columns.folding import folded
+from streamweave_lab.operators.windows.on_columns.needs import PACKED_KERNELS, has_kernels
 from streamweave_lab.operators.windows.on_columns.placing import intervals
 from streamweave_lab.operators.windows.on_columns.sliding import report_late, take_part
 from streamweave_lab.operators.windows.slices.slice import Slice
@@ -97,7 +100,10 @@ def _add_to_slices(state: SlicedState, columns: Columns, interval_of_row: Any, s
     else:  # work on copies, because `_check_kinds` may still refuse the batch
         before = [initial[None] if entry is None else copy(entry[1]) for entry in entries]
     after = folded(state.fold, before, groups, columns)
-    _check_kinds(state, keys, after)
+    if not _are_numbers(state, columns):
+        state.last_unknown_slice = max(state.last_unknown_slice, *(each.number for each in filter(None, slices)))
+    if not state.has_only_numbers():
+        _check_kinds(state, keys, after)
     arrivals = state.arrivals  # counts the arrival numbers
     newest = state.newest  # for each key, the slice in which it got an entry last
     for time_slice, key, entry, accumulator in zip(slice_of_group, keys, entries, after, strict=True):
@@ -111,6 +117,14 @@ def _add_to_slices(state: SlicedState, columns: Columns, interval_of_row: Any, s
     if state.options.early:  # early results are sent only for keys that have changed
         for time_slice, key in zip(slice_of_group, keys, strict=True):
             state.note_change(time_slice, key)
+
+
+def _are_numbers(state: SlicedState, columns: Columns) -> bool:
+    """Return whether the aggregates only count, or calculate with numbers of this batch."""
+    parts = (state.fold.parts or {"": state.fold}).values()
+    expressions: Any = (expression_of(part.of) for part in parts if part.name != "count")
+    is_simple = has_kernels(state.fold, PACKED_KERNELS)
+    return is_simple and all(values_of(each, columns).kind in NUMBER_KINDS for each in expressions)
 
 
 def _check_kinds(state: SlicedState, keys: list[Any], after: list[Any]) -> None:

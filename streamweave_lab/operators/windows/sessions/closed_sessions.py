@@ -11,9 +11,11 @@ seen. For forgotten keys the answer is a guess, by the latest end that was forgo
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import repeat
 from math import inf
 from typing import Any
 
+from streamweave_lab.operators.contents.slices import SLICE, chunks_of
 from streamweave_lab.operators.windows.key_memory import KeyMemory
 
 
@@ -32,8 +34,22 @@ class ClosedSessions(KeyMemory):
         return max(times)
 
     def note(self, key: Any, end: float) -> None:
-        """Note that a session has closed."""
+        """Note that a session has closed.
+
+        The key's session before it counts as forgotten, so that `time` does not depend on the steps of the frontier.
+        """
+        if (before := self.table.values.get(key, -inf)) > self.time:
+            self.time = before
         self.table.set(key, end)
+
+    def note_all(self, keys: list[Any], ends: list[float]) -> None:
+        """Do what `note` does for each of some sessions, the earliest first."""
+        last_ends = dict(zip(keys, ends, strict=True))
+        if len(last_ends) < len(keys):
+            self.time = max(self.time, *(end for key, end in zip(keys, ends, strict=True) if end < last_ends[key]))
+        self.time = max([self.time, *map(self.table.values.get, keys, repeat(-inf))])
+        self.table.values.update(last_ends)
+        self.table.touch(keys)
 
     def may_have_had(self, key: Any, time: float, *, is_earliest: bool) -> bool:
         """Return whether an item, which is in an open session now, may belong to a closed one too.
@@ -46,10 +62,10 @@ class ClosedSessions(KeyMemory):
         return time < end
 
     def forgetting(self, until: float) -> Iterator[None]:
-        """Forget the sessions that ended by `until`. Yield after each key, so that the engine can pause."""
+        """Forget the sessions that ended by `until`. Yield after every few keys, so that the engine can pause."""
         ends = self.table.values
-        for key in list(ends):
-            if ends[key] <= until:
-                self.time = max(self.time, ends[key])
-                self.table.remove(key)
+        for keys in chunks_of(list(ends), SLICE):
+            if forgotten := [key for key in keys if ends[key] <= until]:
+                self.time = max(self.time, *map(ends.pop, forgotten))
+                self.table.touch(forgotten)
             yield None

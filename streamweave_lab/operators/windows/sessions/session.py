@@ -12,13 +12,16 @@ partly late if it joins an open session, but may also belong to one that has clo
 
 The base class makes and sends the results. Generators yield None where the engine may pause them. To "touch" a key
 marks it as changed for the next checkpoint, and `node.holds` counts the items that were not sent yet.
+
+Batches of columns keep the sessions of their keys in `packed`. Such a key has no deadline in the heap, and is unpacked
+before it gets an item as a row.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterable, Iterator
-from functools import partial
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial, reduce
 from heapq import heappop, heappush, merge
 from itertools import chain, takewhile
 from math import inf, isfinite
@@ -28,6 +31,7 @@ from typing import Any
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.stopping import item_failure, with_times
 from streamweave_lab.graph.node import Node
+from streamweave_lab.operators.combining.holding import PAUSE
 from streamweave_lab.operators.contents.facts import Held, Items
 from streamweave_lab.operators.contents.state_views import SeveralView, StateView
 from streamweave_lab.operators.function_base import check_key
@@ -39,6 +43,7 @@ from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.arrival_order import warn_of_arrival_order
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.folds.reads import folds_by_arrival
+from streamweave_lab.operators.windows.on_columns.packed_keys import PackedSeveralView, readable_keys
 from streamweave_lab.operators.windows.sessions.closed_sessions import ClosedSessions
 from streamweave_lab.operators.windows.sessions.folds import KEEP_NUMBERED, mergeable
 from streamweave_lab.operators.windows.sessions.session_list import (
@@ -53,6 +58,7 @@ from streamweave_lab.operators.windows.sessions.session_list import (
 )
 from streamweave_lab.operators.windows.sizes import Session, Tumbling
 from streamweave_lab.operators.windows.window_state import (
+    Due,
     DuePane,
     MakeResult,
     Pane,
@@ -100,7 +106,7 @@ class SessionState(WindowState):
         self._initial = Accumulators(self.fold.initial)
         """A dict that stays empty: looking up any key gives a fresh initial accumulator."""
         self._begin_empty()
-        self._next_arrival = 0
+        self.next_arrival = 0
         """The arrival number of the next item. A new session takes that of its first item as its serial number."""
         self._passed = -inf
         """The last multiple of the gap that the frontier has passed."""
@@ -119,6 +125,8 @@ class SessionState(WindowState):
     def _begin_empty(self) -> None:
         save = self.fold.save
         self._sessions: dict[Any, _Sessions] = {}
+        self.packed: Any = None
+        """The PackedSessions, once a batch of columns has come."""
         self._deadlines: list[tuple[float, int, Any]] = []
         """A heap of `(deadline, serial number, key)`. Entries that differ from `_deadline_by_key` are outdated."""
         self._deadline_by_key: dict[Any, float] = {}
@@ -153,14 +161,22 @@ class SessionState(WindowState):
         if batch.times is None:
             self.reject_timeless(batch.items)
             return
+        first = self.next_arrival
+        self.next_arrival += len(batch.items)
+        self.take_rows(batch.items, batch.times, range(first, self.next_arrival))
+
+    def take_rows(self, items: list[Any], times: list[float], arrivals: Sequence[int]) -> None:
+        """Do what `take` does, for items with these arrival numbers."""
+        if self.packed is not None and self.packed.key_count:
+            self.packed.unpack(readable_keys(self.options.key, items))
         late: list[tuple[Any, float]] = []
         partly_late: list[tuple[Any, float]] = []
         key_of = touching(self._table, self.options.key)
         closed_until = self._closed_until
-        for item, time in with_times(self.node, batch.items, batch.times):
+        for (item, time), arrival in zip(with_times(self.node, items, times), arrivals, strict=False):
             try:
                 key = key_of(item)
-                if not self._put(key, item, time):
+                if not self._put(key, item, time, arrival):
                     late.append((item, time))
                 elif time < closed_until and self._has_missed_a_session(key, time):
                     partly_late.append((item, time))
@@ -173,7 +189,7 @@ class SessionState(WindowState):
         first_start = next(iter(self._sessions[key]))[START]
         return self._closed_sessions.may_have_had(key, time, is_earliest=time <= first_start)
 
-    def _put(self, key: Any, item: Any, time: float) -> bool:
+    def _put(self, key: Any, item: Any, time: float, arrival: int) -> bool:
         """Put one item into its session. Return False if it is late. If this raises, nothing has changed."""
         end = plus(time, self._gap)
         # `plus` adds times as exact decimals. It reads 59.999…, the time that an upstream window gives its result, as
@@ -197,9 +213,9 @@ class SessionState(WindowState):
             overlapped = tuple(takewhile(lambda session: session[START] < end, of_key.after(time)))
         if not overlapped and (end <= self._closed_until or end <= self._promised):
             return False
-        fold_input = (self._next_arrival, item) if self._numbers_items else item
+        fold_input = (arrival, item) if self._numbers_items else item
         if not overlapped:
-            serial, unsent_items = self._next_arrival, 0
+            serial, unsent_items = arrival, 0
             initial = self.fold.initial if self._initial.is_shared else self._initial[None]
             accumulator = self.fold.step(initial, fold_input)
         else:
@@ -207,7 +223,7 @@ class SessionState(WindowState):
             if len(overlapped) == 1:
                 accumulator = self.fold.step(accumulator, fold_input)
             else:
-                accumulator = self._merged(overlapped, fold_input)
+                accumulator = self.merged([session[ACCUMULATOR] for session in overlapped], fold_input)
                 unsent_items = sum([session[UNSENT_ITEMS] for session in overlapped])
                 last_end = overlapped[-1][END]
             if first_start < start:
@@ -221,7 +237,6 @@ class SessionState(WindowState):
         if not sent:
             unsent_items += 1
         session = (serial, start, end, sent, unsent_items, accumulator)
-        self._next_arrival += 1
         if isinstance(of_key, SessionList):
             of_key.replace(overlapped, session)
         elif high - low == len(of_key):  # a shortcut for the usual case: the key has no other
@@ -248,15 +263,32 @@ class SessionState(WindowState):
         else:
             self._sessions[key] = of_key
 
-    def _merged(self, overlapped: tuple[OpenSession, ...], fold_input: Any) -> Any:
+    def merged(self, accumulators: list[Any], fold_input: Any) -> Any:
         """Return the accumulator of several sessions and of the item that joins them."""
         fold = self.fold
         accumulator = fold.step(self._initial[None], fold_input)
         assert fold.merge is not None  # noqa: S101 - `choose_fold` has seen to it
-        merged = overlapped[0][ACCUMULATOR]
-        for session in overlapped[1:]:
-            merged = fold.merge(merged, session[ACCUMULATOR])
-        return fold.merge(merged, accumulator)
+        return fold.merge(reduce(fold.merge, accumulators), accumulator)
+
+    @property
+    def on_time(self) -> float:
+        """The time from which on an item is neither late, nor partly late, nor a correction."""
+        return max(self._passed, self._promised)
+
+    def adopt(self, key: Any, of_key: tuple[OpenSession, ...]) -> None:
+        """Continue with the sessions of a key that was packed."""
+        self._store(key, of_key)
+        self._schedule(key, of_key[0])
+
+    def note_packed(self, keys: list[Any], unpacked_before: list[Any]) -> None:
+        """Note that these keys have got items, and are packed now."""
+        self._table.touch(keys)
+        for key in unpacked_before:
+            self._deadline_by_key.pop(key, None)
+
+    def unpacking(self) -> Iterator[None]:
+        """Give all packed keys their usual sessions."""
+        return iter(()) if self.packed is None else self.packed.unpacking()
 
     def reached(self, frontier: float) -> float:
         """Count the frontier only up to the last multiple of the gap that it has passed."""
@@ -269,10 +301,36 @@ class SessionState(WindowState):
             self._passed = frontier
             self._closed_until = plus(frontier, -self.options.allowed_lateness)
             has_deadline = bool(self._deadlines) and self._deadlines[0][0] <= frontier
-            if has_deadline or self._closed_sessions.table:
+            has_packed = self.packed is not None and self.packed.key_count
+            if has_deadline or has_packed or self._closed_sessions.table:
                 # An item of a session that ended a gap ago is late, unless an open session reaches back to it.
                 forgetting = self._closed_sessions.forgetting(plus(self._closed_until, -self._gap))
-                self.send_in_turns(chain(self._sending_due(self._all_due(passed_before)), forgetting))
+                due = self._sending_all(self.packed, frontier, self._all_due(passed_before), are_mixed=has_deadline)
+                self.send_in_turns(chain(due, forgetting))
+
+    def _sending_all(
+        self, packed: Any, until: float, others: Iterable[_KeySession | None], *, are_mixed: bool
+    ) -> Iterator[Due]:
+        """Yield the packed sessions that end by `until` and the `others` as panes to send, the earliest first.
+
+        Unless they `are_mixed`, there are no others yet, and the packed ones need no Python objects.
+        """
+        parts = self._closing_packed(packed, until) if packed is not None and packed.key_count else iter(())
+        if not are_mixed:
+            for keys, matrix in parts:
+                panes, item_count = packed.as_panes(keys, matrix)
+                yield from (panes,) if keys else PAUSE
+                self.node.holds -= item_count
+        unpacked = (zip(keys, packed.unpacked(matrix), strict=True) if keys else PAUSE for keys, matrix in parts)
+        yield from self._sending_due(chain(chain.from_iterable(unpacked), others))
+
+    def _closing_packed(self, packed: Any, until: float) -> Iterator[tuple[list[Any], Any]]:
+        """Remove the packed sessions that end by `until`, and yield their keys and rows in parts."""
+        for keys, ends, matrix in packed.removing(until):
+            if packed is self.packed:  # else the input has ended
+                self._table.touch(keys)
+                self._closed_sessions.note_all(keys, ends)
+            yield keys, matrix
 
     def _all_due(self, passed_before: float) -> Iterator[_KeySession | None]:
         """Yield the sessions that are due now and were not at `passed_before`, and None after each key."""
@@ -349,9 +407,12 @@ class SessionState(WindowState):
     def finished(self) -> None:
         """Send every session that was not sent yet."""
         sessions, deadline_by_key, deadlines = self._sessions, self._deadline_by_key, self._deadlines
+        packed = self.packed
+        are_mixed = packed is None or packed.key_count < len(sessions)
         self._begin_empty()
         freeing = free(deadline_by_key, deadlines)  # in small steps, so that the event loop is not blocked
-        self.send_in_turns(chain(self._sending_due(_unsent(sessions)), freeing), count=len(sessions))
+        due = self._sending_all(packed, inf, _unsent(sessions), are_mixed=are_mixed)
+        self.send_in_turns(chain(due, freeing), count=len(sessions))
 
     def open_panes(self) -> int:
         """Return how many keys have sessions. Most have one."""
@@ -397,6 +458,8 @@ class SessionState(WindowState):
 
     def state_views(self) -> list[StateView]:
         """Return the view of the sessions."""
+        if (packed := self.packed) is not None:
+            return [PackedSeveralView(packed, self._describe_session)]
         return [SeveralView(self._sessions, self._describe_session)]
 
     def _describe_session(self, session: OpenSession) -> Held:
@@ -414,11 +477,11 @@ class SessionState(WindowState):
 
     def snapshot(self) -> Any:
         """Return the next arrival number, the rounded frontier, and the sessions."""
-        return self._next_arrival, self._passed, self._table
+        return self.next_arrival, self._passed, self._table
 
     def restore(self, state: Any) -> None:
         """Continue with these sessions."""
-        self._next_arrival, self._passed, sessions = state
+        self.next_arrival, self._passed, sessions = state
         self._closed_until = plus(self._passed, -self.options.allowed_lateness)
         load = loader(self.fold)
         for key, saved in used_up(sessions):

@@ -38,7 +38,7 @@ from streamweave_lab.operators.windows.slices.slice import Entry, Slice, SliceGr
 from streamweave_lab.operators.windows.slices.stacks import Stacks, in_chunks
 from streamweave_lab.operators.windows.slices.state_view import SlicesView
 from streamweave_lab.operators.windows.sliding import SlidingState
-from streamweave_lab.operators.windows.window_state import DuePane, Pane, WindowOptions, free, loader
+from streamweave_lab.operators.windows.window_state import Due, Pane, WindowOptions, free, loader
 
 Cut = tuple[int, float]
 """The index of an item in its batch, and the watermark that was before it."""
@@ -69,6 +69,8 @@ class SlicedState(SlidingState):
         """Gives a new accumulator for any valid key."""
         self.first_sliced: float = -inf
         """The number of the first window that exists only as slices."""
+        self.last_unknown_slice: float = -inf
+        """Later slices have had only columns of numbers, whose accumulators can always be merged."""
         self.arrivals = count()
         """Gives the arrival number of each new Entry."""
         self._change_numbers = count()
@@ -173,6 +175,8 @@ class SlicedState(SlidingState):
                     place = places.get(time // cell_seconds)
                     if place is None or not place.start <= time < place.end:
                         place = places[time // cell_seconds] = self.place_of(time)
+                        if place.slice is not None:
+                            self.last_unknown_slice = max(self.last_unknown_slice, place.slice.number)
                     start, end, time_slice, windows, misses_some = place
                 if time_slice is None and not windows:
                     late.append((item, time))
@@ -218,6 +222,10 @@ class SlicedState(SlidingState):
         time_slice.panes[key] = next(self.arrivals), accumulator
         self.newest[key] = time_slice
 
+    def has_only_numbers(self) -> bool:
+        """Return whether all slices are known to have only numbers."""
+        return self._slices.lie_after(self.last_unknown_slice)
+
     def note_change(self, time_slice: Slice, key: Any) -> None:
         """Note for early results that a key has got items in a slice."""
         changed = self._changes.open(time_slice.number).panes
@@ -250,7 +258,7 @@ class SlicedState(SlidingState):
         """Send every pane that was not sent yet."""
         self.send_in_turns(self._finishing())
 
-    def _advancing(self, frontier: float) -> Iterator[DuePane | None]:
+    def _advancing(self, frontier: float) -> Iterator[Due]:
         """Yield the panes that are due at `frontier`: those of whole windows, and then those merged from slices."""
         if stopper_of(self.node).given_back:  # those items come before this frontier
             return
@@ -264,7 +272,7 @@ class SlicedState(SlidingState):
             yield from free(window.panes)  # releases the memory in small steps
         self.first_sliced = max(self.first_sliced, until)
 
-    def _finishing(self) -> Iterator[DuePane | None]:
+    def _finishing(self) -> Iterator[Due]:
         """Yield the panes of all windows that were not sent yet."""
         yield from self._closing_whole(self.windows.close())
         for number in self._slices.windows(self.first_sliced):
@@ -274,12 +282,12 @@ class SlicedState(SlidingState):
         self._begin_without_slices()
         self.first_sliced = self.grid.first_after(self.windows.frontier)
 
-    def _closing_whole(self, due: list[OpenWindow]) -> Iterator[DuePane | None]:
+    def _closing_whole(self, due: list[OpenWindow]) -> Iterator[Due]:
         """Return the panes of whole windows that are due, and count them as being sent."""
         self.panes_to_send += sum([len(window.panes) for window in due])
         return self._closing(due)
 
-    def _sending_merged(self, window: OpenWindow) -> Iterator[DuePane]:
+    def _sending_merged(self, window: OpenWindow) -> Iterator[Due]:
         """Return the panes of a window that was just merged, and count them as being sent."""
         self.panes_to_send += len(window.panes)
         if not window.panes:  # all were rejected
@@ -323,7 +331,7 @@ class SlicedState(SlidingState):
         super().send_early()
         self.send_in_turns(self._early_panes())
 
-    def _early_panes(self) -> Iterator[DuePane | None]:
+    def _early_panes(self) -> Iterator[Due]:
         """Yield the panes that have changed since the last early results. They are merged from copies of slices."""
         changes = self._changes
         self._changes = Slices(self.grid)
@@ -426,6 +434,7 @@ class SlicedState(SlidingState):
             else:
                 time_slice.panes = each.panes
             time_slice.item_count += each.item_count
+            self.last_unknown_slice = max(self.last_unknown_slice, each.number)
             for key, (arrival, _) in each.panes.items():
                 if key not in self.newest or arrival >= self.newest[key].panes[key][0]:
                     self.newest[key] = time_slice
