@@ -11,9 +11,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import warnings
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
-from functools import partial
 from inspect import isawaitable
 from typing import Any
 from uuid import uuid4
@@ -169,10 +168,11 @@ class DaskWorkers:
 class OwnWorkers(DaskWorkers):
     """Workers of this machine that belong to one run. They are started again if their scheduler dies."""
 
-    def __init__(self, number: int, modules: Sequence[str] = ()) -> None:
+    def __init__(self, start_processes: Callable[[], LocalWorkers], begun: LocalWorkers | None = None) -> None:
+        """`begun` are processes that were started ahead."""
         super().__init__(address="")  # `connect` sets it
-        self._start_processes = partial(LocalWorkers, number, modules)
-        self._processes: LocalWorkers | None = None
+        self._start_processes = start_processes
+        self._processes = begun
 
     async def connect(self) -> None:
         """Start the workers unless they are there, and connect to them. Raises: StreamweaveError."""

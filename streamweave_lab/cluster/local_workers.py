@@ -98,4 +98,9 @@ class LocalWorkers:
         assert self._process.stdin is not None  # noqa: S101 - it is a pipe
         with suppress(OSError):
             self._process.stdin.close()
-        threading.Thread(target=self._process.wait, name="end of the workers", daemon=True).start()
+        threading.Thread(target=self._wait_for_end, name="end of the workers", daemon=True).start()
+
+    def _wait_for_end(self) -> None:
+        assert self._process.stdout is not None  # noqa: S101 - it is a pipe
+        self._process.wait()
+        self._process.stdout.close()  # in case nobody has asked for the address

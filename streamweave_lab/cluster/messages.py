@@ -131,6 +131,8 @@ class Orders:
     """For this many seconds, a shard that fails blames the new configuration and goes back to the old one."""
     credits: Mapping[str, Credit] = field(default_factory=dict)
     """By edge between shards: how many items each sender may safely have in flight."""
+    has_backlog: bool = False
+    """Whether the sources have much left to read, and only the fixed costs of commits and blocks slow them down."""
     is_begun: bool = False
     """Whether every shard was prepared and the store was switched to this run, so that items may flow."""
 

@@ -8,25 +8,26 @@ event loop, so the start returns its `ClusterRun` at once.
 from __future__ import annotations
 
 import asyncio
-import shutil
-import tempfile
-import weakref
-from contextlib import suppress
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from contextvars import Context, copy_context
 from functools import partial
-from pathlib import Path
+from importlib.util import find_spec
 from typing import Any
 
 from streamweave_lab.cluster.cluster_run import ClusterRun
 from streamweave_lab.cluster.coordinator.coordinator import Coordinator
+from streamweave_lab.cluster.coordinator.heartbeats import Workers
 from streamweave_lab.cluster.find_scheduler import Cluster, Scheduler, scheduler_in
-from streamweave_lab.cluster.local_workers import modules_for
+from streamweave_lab.cluster.local_workers import LocalWorkers, modules_for
 from streamweave_lab.cluster.messages import Job
 from streamweave_lab.cluster.plan.order import show_order_warning
 from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS, SpreadPlan, plan_spread
 from streamweave_lab.cluster.resuming.beginning import Beginning
 from streamweave_lab.cluster.resuming.shard_state import find_head
 from streamweave_lab.cluster.shard.tables import ShardLog
+from streamweave_lab.cluster.shard.temporary_store import temporary_store
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.checkpoints.edit_keeper import kept_bytes
@@ -68,15 +69,13 @@ def start_on_workers(
 
     With `standby`, the run waits while another process leads it, and then takes over.
     """
-    with needing("running a graph on several workers", "cluster"):
-        from streamweave_lab.cluster.dask import DaskWorkers, OwnWorkers
     scheduler = None if cluster is None else scheduler_in(cluster)
     _check_request(workers, scheduler, store)
     CheckpointOptions(store, resume=resume, record=record, go_back=go_back)  # raises for options that do not fit
     if checkpoint_every is not None and not checkpoint_every > 0:
         raise StateError(f"checkpoint_every must be more than 0 seconds, not {checkpoint_every}")
     renew_for_shards(graph)  # shards must not begin with what an earlier run has left in the nodes
-    log = ShardLog(_temporary_store() if store is None else store, graph.name)  # the graph's tables in the store
+    log = ShardLog(temporary_store() if store is None else store, graph.name)  # the graph's tables in the store
     # The Beginning finds the state to resume from, and makes it fit the shards.
     beginning = Beginning(log, resume, shards, config=config, allow_changed=allow_changed, is_kept=store is not None)
     plan = _plan_shards(graph, beginning, shards)
@@ -92,8 +91,8 @@ def start_on_workers(
         allow_changed=allow_changed,
         has_temporary_store=store is None,
     )
-    pool = OwnWorkers(workers or 1, modules_for(graph)) if scheduler is None else DaskWorkers(*scheduler)
-    coordinator = Coordinator(job, pool, beginning, is_shared=cluster is not None, may_stand_by=standby)
+    with _workers_for(graph, workers, scheduler) as pool:
+        coordinator = Coordinator(job, pool, beginning, is_shared=cluster is not None, may_stand_by=standby)
     # Important events become warnings if nothing else shows them.
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))
     cell = copy_context()  # tells a kernel under which cell to print; only one thread at a time can enter it
@@ -130,6 +129,23 @@ def planned_shards(graph: Graph, store: Any, resume: ResumeChoice, shards: int |
     return plan_spread(graph, shards or DEFAULT_SHARDS).shards
 
 
+@contextmanager
+def _workers_for(graph: Graph, number: int | None, scheduler: Scheduler | None) -> Iterator[Workers]:
+    """Give the workers of a run. If the block fails, end the processes that were started for them."""
+    start_processes = partial(LocalWorkers, number or 1, modules_for(graph))
+    begun = None
+    if scheduler is None and "distributed" not in sys.modules and find_spec("distributed"):
+        begun = start_processes()  # they import Dask while this process does
+    try:
+        with needing("running a graph on several workers", "cluster"):
+            from streamweave_lab.cluster.dask import DaskWorkers, OwnWorkers
+        yield OwnWorkers(start_processes, begun) if scheduler is None else DaskWorkers(*scheduler)
+    except BaseException:
+        if begun is not None:
+            begun.close()
+        raise
+
+
 def _plan_shards(graph: Graph, beginning: Beginning, shards: int | None) -> SpreadPlan:
     """Divide the graph so that the stored state fits. If the store is busy, the coordinator corrects that later."""
     try:
@@ -151,13 +167,6 @@ def _keep_awake(loop: asyncio.AbstractEventLoop, run: ClusterRun) -> None:
     """Wake the caller's loop regularly, because a kernel whose loop sleeps cannot interrupt `await run.done()`."""
     if not run.settled:  # it has not ended
         loop.call_later(BEAT_SECONDS, _keep_awake, loop, run)
-
-
-def _temporary_store() -> SqliteStore:
-    folder = tempfile.mkdtemp(prefix="streamweave-")
-    store = SqliteStore(Path(folder) / "state.db", keep=2)
-    weakref.finalize(store, shutil.rmtree, folder, ignore_errors=True)
-    return store
 
 
 def _check_request(workers: int | None, cluster: Scheduler | None, store: Any) -> None:

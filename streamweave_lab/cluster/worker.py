@@ -110,6 +110,7 @@ class HostedJob:
             self.config = unpack(orders.config)
         if orders.number >= self.orders.number:
             self.orders = orders
+            self.reader.have_sources_backlog = orders.has_backlog
         if is_new:
             self.reader.hurry()  # polls more often for a while for items from other shards
             for shard in self.shards.values():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from difflib import get_close_matches
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from streamweave_lab.graph.checks.familiar_names import hint_for
@@ -49,6 +50,11 @@ def attribute_of(port: str) -> str:
     return "in_" if port == "in" else port
 
 
+@lru_cache(1024)  # each checkpoint asks every node for optional hooks with `hasattr`
+def _nearest(name: str, *names: str) -> list[str]:
+    return get_close_matches(name, names, n=1)
+
+
 def _missing_attribute_message(node: Any, name: str) -> str:
     """Return what is wrong if a node has no attribute `name`, with the nearest name that it has."""
     kind = type(node)
@@ -60,7 +66,7 @@ def _missing_attribute_message(node: Any, name: str) -> str:
     ports = [attribute_of(each) for each in (*node.inputs, *node.outputs)]
     # Sinks such as Collect and Count keep their results in these.
     result_attributes = [attribute for attribute in ("items", "count") if hasattr(kind, attribute)]
-    if close := get_close_matches(name, [*ports, *result_attributes], n=1):
+    if close := _nearest(name, *ports, *result_attributes):
         hint = f"did you mean {close[0]}?"
     else:
         hint = f"its ports are {', '.join(ports)}"

@@ -31,7 +31,7 @@ from streamweave_lab.cluster.board import NOTE_SECONDS
 from streamweave_lab.cluster.coordinator import handover, repairs, standby, starting
 from streamweave_lab.cluster.coordinator.config_target import ShardsTarget
 from streamweave_lab.cluster.coordinator.final_status import close_account
-from streamweave_lab.cluster.coordinator.flow_limits import credits_by_edge, has_grown
+from streamweave_lab.cluster.coordinator.flow_limits import credits_by_edge, has_backlog, has_grown
 from streamweave_lab.cluster.coordinator.handover import Intent, LostBeginningError
 from streamweave_lab.cluster.coordinator.heartbeats import Heartbeats, Member, Workers
 from streamweave_lab.cluster.coordinator.live_status import live_status
@@ -356,7 +356,8 @@ class Coordinator:
             self.begin_chore("give way", partial(standby.give_way_without_scheduler, self))
         seconds_left = max(0.0, self.deadline - SYSTEM_CLOCK.now())
         # `credits` limit the items in flight between shards.
-        orders = replace(self.orders, credits=credits_by_edge(self.plan, self.status))
+        by_edge = credits_by_edge(self.plan, self.status)
+        orders = replace(self.orders, credits=by_edge, has_backlog=has_backlog(self.plan, self.status, by_edge))
         await self.heartbeats.beat(orders if seconds_left == inf else replace(orders, seconds=seconds_left))
         if not self.may_be_deposed:
             self.roster.report_changes()
@@ -375,7 +376,14 @@ class Coordinator:
             at_work = _LAST_ROUND_SECONDS if _is_near_end(self.status) else _ROUND_SECONDS
             longest = _IDLE_ROUND_SECONDS if self.roster.is_idle() else at_work
             pause = min(longest, _QUICK_ROUND_SECONDS + (self.last_round_at - self._ordered_at) / 6)
+            if self._is_far_from_end(orders):
+                pause = _IDLE_ROUND_SECONDS  # the Statuses of all shards would take a tenth of the workers' time
             await self.rest(0 if has_grown(orders.credits, credits_by_edge(self.plan, self.status)) else pause)
+
+    def _is_far_from_end(self, orders: Orders) -> bool:
+        """Return whether the shards will work on a backlog for longer than a slow round."""
+        seconds_left = self.status.progress.seconds_left if self.status.progress else None
+        return orders.has_backlog and self.orders.wanted == "run" and (seconds_left or 0.0) > 2 * _IDLE_ROUND_SECONDS
 
     def _update_lifecycle(self) -> None:
         """Stop the run if a shard has failed; else call it running once all shards have started."""

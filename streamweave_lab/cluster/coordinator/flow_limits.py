@@ -14,11 +14,12 @@ from collections.abc import Mapping
 from math import inf
 
 from streamweave_lab.cluster.exchange import exchange_name
-from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, Credit, Results
+from streamweave_lab.cluster.exchange.flow import BACKLOG_ITEMS, FEWEST_ITEMS, Credit, Results
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan, are_in_splits
 from streamweave_lab.engine.core.admission import is_cheap
 from streamweave_lab.graph.drawing.shape import split_port
 from streamweave_lab.graph.facts import facts_of
+from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import nodes_before, sources_before
 from streamweave_lab.grouping import grouped
 from streamweave_lab.operators.windows.late_rule import late_rule_of
@@ -30,6 +31,8 @@ _QUICK_CREDIT = 50_000
 """Nodes that work off so many items are about as quick as the exchange, and so do not set the pace."""
 _ENOUGH_IF_CHEAP = 20_000
 """The time of a cheap node counts from so many items on. Before that, it is mostly the fixed cost of small turns."""
+_ENOUGH_ON_COLUMNS = 400_000
+"""The same for columns. Their turns have a higher fixed cost, and each sender's first rows are divided among all."""
 _UNMEASURED_IF_CHEAP = 200_000
 """The credit for a cheap node on rows until then."""
 _GROWTH_IF_MEASURED = 1000
@@ -51,6 +54,16 @@ def credits_by_edge(plan: SpreadPlan, status: Status) -> dict[str, Credit]:
         return {}
     speeds = _Speeds(plan, status)
     return {exchange_name(each.edge): speeds.credit_of(each) for each in plan.exchanged}
+
+
+def has_backlog(plan: SpreadPlan, status: Status, by_edge: Mapping[str, Credit]) -> bool:
+    """Return whether the sources have much left to read, and the nodes take it as fast as it can be exchanged."""
+    progress = status.progress
+    if status.state != "running" or progress is None or progress.total is None:
+        return False
+    is_paced = any(isinstance(node, Source) and node.pauses for node in plan.graph)
+    are_nodes_quick = bool(by_edge) and all(credit.is_ample for credit in by_edge.values())
+    return are_nodes_quick and not is_paced and progress.total - progress.done >= BACKLOG_ITEMS
 
 
 def has_grown(before: Mapping[str, Credit], now: Mapping[str, Credit]) -> bool:
@@ -138,7 +151,8 @@ def _item_limit(
     if facts_of(plan.graph[node.name]).is_quick:
         return inf
     limit: float
-    if items_done < _ENOUGH_IF_CHEAP and is_cheap(plan.graph[node.name]):
+    enough = _ENOUGH_ON_COLUMNS if node.on_columns else _ENOUGH_IF_CHEAP
+    if items_done < enough and is_cheap(plan.graph[node.name]):
         limit = _MAX_CREDIT if node.on_columns else _UNMEASURED_IF_CHEAP
     elif items_done <= 0 or node.seconds_each is None:
         return 0.0

@@ -19,19 +19,21 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from copy import copy
-from functools import cached_property
+from functools import cached_property, lru_cache
 from math import inf
 from typing import NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange import Reading, wake_receives
 from streamweave_lab.cluster.exchange.blocks import Block, decode_entries
+from streamweave_lab.cluster.exchange.flow import BACKLOG_ITEMS
 from streamweave_lab.cluster.exchange.split_progress import SplitProgress
 from streamweave_lab.cluster.shard.commit import Unread, readings_from
 from streamweave_lab.cluster.shard.lineage import WENT_BACK, Lineage, lost_in, missing_from
 from streamweave_lab.connector_base.splits.progress import ShardProgress
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.errors import StateError, WentBackError, user_failure
+from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.outages import SAY_AFTER, SILENT_SECONDS, problem_code
 from streamweave_lab.state.stores.database import Database, TransactionalStore
@@ -42,8 +44,6 @@ _POLL_SECONDS = 0.04
 _MAX_POLL_SECONDS = 0.2
 _QUIET_SHARE = 0.02
 """The wait between polls is this share of the time since the last change, within the two limits above."""
-_BACKLOG_ITEMS = 500_000
-"""More than one sender may have in flight. A single one needs quick answers to keep its receivers busy."""
 _RETRY_SECONDS = 0.5
 _MAX_WAITING_ITEMS = 200_000
 """At most this many items wait in memory for one edge of a shard; the others stay in the database."""
@@ -69,28 +69,35 @@ class _ListedBlock(NamedTuple):
     edge: str
 
 
+# Most lines of a listing were in the one before.
+
+
+@lru_cache(4096)
+def _block_in(line: str) -> _ListedBlock:
+    number, receiver, sender, items, edge = line.split(" ", 4)
+    return _ListedBlock(int(number), int(receiver), int(sender), int(items), edge)
+
+
+@lru_cache(256)
+def _progress_in(text: str) -> SplitProgress:
+    return {source: ShardProgress(*values) for source, values in json.loads(text).items()}
+
+
 class Listing:
     """The blocks that were in the store at one moment, the receivers that needed no more, and the last commits."""
 
     def __init__(self, blocks: str | None, stopped: str | None, commits: str | None) -> None:
         """The arguments are the texts that `_LIST_BLOCKS` returns; each is None if it has no lines."""
         self.texts = blocks, stopped, commits
-        rows = (line.split(" ", 4) for line in (blocks or "").splitlines())
-        self.blocks = sorted(
-            _ListedBlock(int(number), int(receiver), int(sender), int(items), edge)
-            for number, receiver, sender, items, edge in rows
-        )
-        self.has_backlog = sum(each.items for each in self.blocks) >= _BACKLOG_ITEMS
+        self.blocks = sorted(map(_block_in, (blocks or "").splitlines()))
+        self.has_backlog = sum(each.items for each in self.blocks) >= BACKLOG_ITEMS
         """Whether so many items are unread that a busy worker gains nothing by hearing of new ones at once."""
         pairs = (line.split(" ", 1) for line in (stopped or "").splitlines())
         self._stopped = {(edge, int(receiver)) for receiver, edge in pairs}
         last = [line.split(" ", 4) for line in (commits or "").splitlines()]
         self.epochs = {int(shard): int(epoch) for shard, epoch, *_ in last}
         self.commits = {name: int(number) for _, _, name, number, _ in last}
-        self.progress: dict[int, SplitProgress] = {
-            int(shard): {source: ShardProgress(*values) for source, values in json.loads(progress).items()}
-            for shard, *_, progress in last
-        }
+        self.progress = {int(shard): _progress_in(text) for shard, *_, text in last}
 
     def readings(self, shard: int, watched: Collection[str]) -> dict[str, Reading]:
         """Return by edge how far this shard's blocks have been read; on `watched` edges, those of all senders."""
@@ -100,12 +107,11 @@ class Listing:
     @cached_property
     def _unread(self) -> Collection[Unread]:
         """For each edge and sender, a summary of the blocks whose receivers still need items."""
-        unread: dict[tuple[str, int], Unread] = {}
-        for number, receiver, sender, items, edge in self.blocks:
-            if (edge, receiver) not in self._stopped:
-                known = unread.get((edge, sender)) or Unread(edge, sender, items=0, oldest=number, newest=number)
-                unread[edge, sender] = known._replace(items=known.items + items, newest=number)
-        return unread.values()
+        needed = (each for each in self.blocks if (each.edge, each.receiver) not in self._stopped)
+        return [
+            Unread(edge, sender, sum(each.items for each in own), oldest=own[0].number, newest=own[-1].number)
+            for (edge, sender), own in grouped(((each.edge, each.sender), each) for each in needed).items()
+        ]
 
 
 class ShardBlocks:
@@ -175,6 +181,8 @@ class BlockReader:
         self._shards: tuple[ShardBlocks, ...] = ()
         self.listing = Listing(None, None, None)
         """The newest one."""
+        self.have_sources_backlog = False
+        """As the coordinator has last said."""
         self._changed_at = SYSTEM_CLOCK.now()
         self._query_began_at = inf
         """Infinity while no query is under way."""
@@ -197,6 +205,11 @@ class BlockReader:
     def hurry(self) -> None:
         """Poll often for a while, because blocks are likely to come."""
         self._changed_at = SYSTEM_CLOCK.now()
+
+    @property
+    def has_backlog(self) -> bool:
+        """Whether so many items wait in the store or in the sources that throughput counts, and not latency."""
+        return self.have_sources_backlog or self.listing.has_backlog
 
     @property
     def problem(self) -> str | None:
@@ -234,7 +247,7 @@ class BlockReader:
         self._store.close()
 
     def _has_enough_work(self) -> bool:
-        return self.listing.has_backlog and any((core := each.core) and core.runnable for each in self._shards)
+        return self.has_backlog and any((core := each.core) and core.runnable for each in self._shards)
 
     def _poll(self) -> None:
         shards = {blocks.shard: blocks for blocks in self._shards}

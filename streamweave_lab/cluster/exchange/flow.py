@@ -19,6 +19,8 @@ from typing import NamedTuple
 
 MOST_IN_FLIGHT = 400_000
 """The most items in flight. This limits the memory of a sender, however fast its receivers are."""
+BACKLOG_ITEMS = 500_000
+"""While so many wait, latency does not matter. One sender has fewer in flight, because it needs quick answers."""
 FEWEST_ITEMS = 8
 """The senders of an edge begin with this many items in flight together, and may always have as many."""
 _AMPLE_ITEMS = 800_000

@@ -41,6 +41,8 @@ if TYPE_CHECKING:
     from streamweave_lab.cluster.plan.hot_keys import SampledKeys
 
 _POLL_SECONDS = 0.02
+_CELL_BYTES = 8
+"""The usual size of a field or an event time that travels in columns."""
 
 
 class Send(Sink[Any], TakesColumns):
@@ -101,6 +103,8 @@ class Send(Sink[Any], TakesColumns):
         self._last_block = 0
         """The number of the last block that was sealed."""
         self._last_block_in_snapshot = 0
+        if not isinstance(self.fields, str):  # until a block has been encoded
+            self._outgoing.item_bytes.setdefault(self.edge, _CELL_BYTES * (len(self.fields) + 1))
         self._flow = FlowControl(self.edge, self._outgoing, self._route, len(self._receivers), self.clock.now)
         self._lane = Lane(self._receivers)
         self._fast_lane = Lane(self._receivers)

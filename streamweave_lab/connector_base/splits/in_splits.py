@@ -188,7 +188,7 @@ class InSplits(Source[T]):
             return None
         from streamweave_lab.connector_base.splits.on_columns import ColumnWork
 
-        return ColumnWork(self, self.time, ahead_of(self))
+        return ColumnWork(self, self.time, ahead_of(self), is_on_shard=self._placement is not None)
 
     def _stop_steps(self) -> None:
         """Stop reading, and bring the splits up to date for a last snapshot."""

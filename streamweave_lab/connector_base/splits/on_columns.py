@@ -34,6 +34,8 @@ _MAX_INTERLEAVED = 32
 """The columns of up to this many splits are interleaved. With more, each has too few items in a merge."""
 _MAX_INTERLEAVED_IF_ROWS_NEEDED = 4
 """The same limit if some later node needs rows, which are slow to collect from the columns of many splits."""
+_SCALE_ON_SHARDS = 4
+"""No cell or click waits for the event loop of a worker, so its steps may be longer, which saves their fixed costs."""
 _STEP_BYTES = 256 * 1024
 """Columns become rows in short steps, so that the event loop stays responsive. The rows of a step take this much."""
 _MIN_STEP_ROWS = 16
@@ -52,14 +54,16 @@ class ColumnWork:
     """
 
     merge_size = BLOCK_ROWS
-    """About how many items a merge of a few splits has."""
+    """About how many items a merge of a few splits has, at a `scale` of 1."""
 
-    def __init__(self, source: GivesColumns, time: Any, ahead: float | None) -> None:
+    def __init__(self, source: GivesColumns, time: Any, ahead: float | None, *, is_on_shard: bool = False) -> None:
         self._source = source
         self._time = time
         self._ahead = ahead
         self.are_kept = source._columns_wanted is not None and not source._columns_wanted.becomes_rows
         """Whether the later nodes need no rows, as planned at the start."""
+        self.scale = _SCALE_ON_SHARDS if is_on_shard and self.are_kept else 1
+        """Blocks and merges may be so many times as large as usual."""
         self._interleaved_count = 0
         """How many items were interleaved as columns."""
         self._needed_as_rows_count = 0

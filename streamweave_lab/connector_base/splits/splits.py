@@ -86,7 +86,9 @@ class Splits:
         self._ask_peers = ask_peers
         self._columns = columns
         self.merges_columns = timing is not None and columns is not None
-        self._merge_size = _MERGE_SIZE if columns is None else columns.merge_size
+        self.scale = 1 if columns is None else columns.scale
+        """Blocks of columns may be so many times as large as usual."""
+        self._merge_size = _MERGE_SIZE if columns is None else columns.merge_size * self.scale
 
         # The splits by state.
         self.all: dict[Split, None] = {}

@@ -50,8 +50,7 @@ LOOP_SECONDS = 0.1
 SHARD_LOOP_SECONDS = 0.02
 """The same in a shard. It is less, because one loop runs many shards, whose work adds up."""
 _CHEAP_ROWS = 128
-_CHEAP_COLUMNS = 8192
-"""In a shard, a cheap node may always take so many items. Only other threads and processes make its turns seem slow."""
+"""In a shard, a cheap node may always take so many rows. Only other threads and processes make its turns seem slow."""
 _SLOW_NODES = 3
 """All nodes on the event loop together may have as much work as so many of them."""
 _LONG_CALL_SECONDS = 1.0
@@ -191,7 +190,7 @@ class Admission:
         if core.graph.cluster_run is not None and core.batch_size is None:
             for runner in filter(_has_cheap_turns, core.runners):
                 is_on_columns = runner.cost.largest == LARGEST_OF_COLUMNS
-                runner.take_at_least(_CHEAP_COLUMNS if is_on_columns else _CHEAP_ROWS)
+                runner.take_at_least(LARGEST_OF_COLUMNS if is_on_columns else _CHEAP_ROWS)
         if self._is_needed:
             self.review(self._core.clock.now())
 

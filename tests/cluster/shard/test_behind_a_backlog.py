@@ -14,7 +14,7 @@ from tests.waiting import until
 
 
 def test_a_few_items_still_arrive_and_are_confirmed_while_the_store_has_a_backlog(tmp_path, monkeypatch):
-    monkeypatch.setattr(block_reader, "_BACKLOG_ITEMS", 0)
+    monkeypatch.setattr(block_reader, "BACKLOG_ITEMS", 0)
 
     async def main():
         async with working(counting(), sw.SqliteStore(tmp_path / "state.db"), every=None) as worker:

@@ -8,7 +8,7 @@ chooses between these cases:
   shard drains or its sources wait for other shards.
 - An *early* commit comes as soon as items wait for other shards, if commits are cheap and the worker has time to spare.
   It also tells the senders of many items that these have been read, so that they can send more.
-- While the store has a *backlog* of unread items, commits are rare and large, because throughput is what counts then.
+- While the store or the sources have a *backlog* of items, commits are rare and large, because throughput counts then.
 - An *idle* shard, in which nothing has changed, makes no commit. `IdleShards` confirms its last one in the store.
 """
 
@@ -54,9 +54,9 @@ _MANY_ITEMS = 2000
 _MANY_SECONDS = 0.2
 """The same for a shard that has taken in `_MANY_ITEMS` since its commit. Large blocks then matter more than latency."""
 _BUSY_SECONDS = 1.5
-"""The time between commits while the store has a backlog, and the worker has other work."""
+"""The time between commits behind a backlog, while the worker has other work."""
 _LARGE_LOAD = 20_000
-"""A sender that cannot go on, and has so many new items, does not wait for that."""
+"""A shard that cannot go on, and has so many new items, does not wait for that."""
 _SLICE_SECONDS = 0.01
 """How long a shard works at a stretch. Each change of shards pushes items and state out of the processor's cache."""
 _TOLERATED_SLOWDOWN = 4.0
@@ -210,7 +210,8 @@ class _CommitLoop:
         pacer = self._pacer
         is_waiting = self._outgoing.is_full or not pacer.is_busy or all(each.finished for each in self._send_runners)
         has_load = is_waiting and self._count_sent() >= self._sent_at_commit + _LARGE_LOAD
-        if has_load or not (pacer.commits_early and pacer.reader.listing.has_backlog):
+        has_load |= not pacer.is_busy and self._count_taken() >= self._taken_at_commit + _LARGE_LOAD
+        if has_load or not (pacer.commits_early and pacer.reader.has_backlog):
             return 0.0
         return _BUSY_SECONDS if pacer.has_stayed_busy() else COMMIT_SECONDS
 

@@ -54,6 +54,10 @@ class TextFile:
         """Whether `ready` may have a stand-in for a line that the parser has refused."""
         self.max_parse_bytes: int | None = None
         """About how many bytes to parse at once; None for all that are there."""
+        self.max_scale = 1
+        """Blocks of columns may grow to so many times their usual size."""
+        self._scale = 1
+        """It grows only while blocks become columns, because one odd line spoils its whole block."""
         self.has_lines_left = False
         """Whether whole lines are left because of `max_parse_bytes`. Call `parse_whole_lines` until they are not."""
         self.guesses_encoding = encoding is None
@@ -124,8 +128,12 @@ class TextFile:
         if self._format is None:
             return CHUNK_BYTES
         if self.max_parse_bytes is None:
-            return CHUNK_BYTES * CHUNKS_AS_COLUMNS if self._tries_columns else CHUNK_BYTES
+            return self._bytes_as_columns if self._tries_columns else CHUNK_BYTES
         return min(CHUNK_BYTES, self.max_parse_bytes)
+
+    @property
+    def _bytes_as_columns(self) -> int:
+        return CHUNK_BYTES * CHUNKS_AS_COLUMNS * self._scale
 
     @property
     def _tries_columns(self) -> bool:
@@ -216,9 +224,7 @@ class TextFile:
 
     def _parse_next_block(self, line_format: LineFormat, whole_line_bytes: int) -> None:
         """Parse one block of the complete lines that wait: as columns if possible, and otherwise as rows."""
-        length = self._block_length(
-            line_format, whole_line_bytes, self.max_parse_bytes or CHUNK_BYTES * CHUNKS_AS_COLUMNS
-        )
+        length = self._block_length(line_format, whole_line_bytes, self.max_parse_bytes or self._bytes_as_columns)
         if not self._parse(length, as_columns=True):
             length = self._block_length(line_format, whole_line_bytes, self.max_parse_bytes or CHUNK_BYTES)
             self._parse(length)
@@ -298,11 +304,13 @@ class TextFile:
             columns = self.parser.parse_columns(block, self._line + 1)
         except NeedsRows as reason:
             self.on_row_fallback(str(reason))
-            self._rows_until = self.parsed_bytes + length * (1 + self._backoff_blocks)
+            self._rows_until = self.parsed_bytes + length // self._scale * (1 + self._backoff_blocks)
+            self._scale = 1
             self._backoff_blocks = min(2 * self._backoff_blocks + 1, _LONGEST_PAUSE)
             return None
         if columns is not None:
             self._backoff_blocks = 0
+            self._scale = min(self._scale + 1, self.max_scale)
         return columns
 
     def _add_items(self, parse: Callable[..., Sequence[Any]], *arguments: Any) -> None:

@@ -36,6 +36,8 @@ _FIRST_LINES = 60
 _BYTES_AHEAD = 32 * 2**20
 """How far all sampled files together are searched for the values of columns that begin empty."""
 
+_LARGE_BLOCKS = 2
+"""If more files take turns, they share the memory for larger blocks."""
 _PEEK_BYTES = 512
 """How many bytes are parsed to find the first event time."""
 _MAX_KEPT_BYTES = 144 * 2**20
@@ -94,6 +96,7 @@ class TextReader(Reader):
 
         That share is `split.portion`: 1 divided by the number of splits that are read in turns, or 0.
         """
+        text.max_scale = max(1, min(self._splits.scale, int(split.portion * _LARGE_BLOCKS * self._splits.scale)))
         if split.portion == 1:  # the file is read alone
             text.max_parse_bytes = None
         elif split.portion > 0:  # it takes turns with others; `room` is its share in items
