@@ -36,7 +36,7 @@ from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure
 from streamweave_lab.graph.port import In, Out, Outlet
-from streamweave_lab.operators.combining.holding import HoldingNode, do_in_turns, waiting_limit
+from streamweave_lab.operators.combining.holding import PAUSE, HoldingNode, do_in_turns, waiting_limit
 from streamweave_lab.operators.combining.matching.buffering import BufferingJoin, Entry
 from streamweave_lab.operators.combining.matching.flat_rows import FlatRows, Row, fields_of_all, saved_fields
 from streamweave_lab.operators.contents.joins import BothSidesView, SideView
@@ -59,6 +59,8 @@ R = TypeVar("R", bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
 P = TypeVar("P", default=tuple[L, R])
 """The type that a join sends: pairs, or with `flat=True` rows."""
+
+_FORGOTTEN_AT_ONCE = 512
 
 
 class _Join(BufferingJoin, HoldingNode, Outlet[P], HasTables, Divisible, WithStateViews, Generic[L, R, P]):
@@ -276,16 +278,24 @@ class IntervalJoin(_Join[L, R, P]):
 
     def _advance_rows(self, reached: float) -> None:
         for port in ("left", "right"):
-            self._forget(port, reached)
+            if self._forget_some(port, reached):
+                do_in_turns(self, self._forgetting(port, reached))
 
-    def _forget(self, port: str, reached: float) -> None:
-        """Forget the items that no item from `reached` on can match, and send those that had no match."""
+    def _forgetting(self, port: str, reached: float) -> Iterator[None]:
+        while self._forget_some(port, reached):
+            yield from PAUSE
+
+    def _forget_some(self, port: str, reached: float) -> bool:
+        """Forget items that no item from `reached` on can match, and send those that had no match.
+
+        Return whether there may be more of them.
+        """
         after = self._bounds[port][1]
         seconds = self._seconds_after[port]
         unmatched: list[Any] = []
         times: list[float] = []
         length_before = len(self._buffers[port])
-        for (time, _, item), matched in self._buffers[port].forget(after, reached):
+        for (time, _, item), matched in islice(self._buffers[port].forget(after, reached), _FORGOTTEN_AT_ONCE):
             if not matched:
                 unmatched.append(item)
                 times.append(max(time, plus(time, seconds)))  # the last time at which a match could have come
@@ -293,6 +303,7 @@ class IntervalJoin(_Join[L, R, P]):
         self.holds -= forgotten
         self._count_judged(forgotten, len(unmatched))
         self._send_unmatched(port, unmatched, times)
+        return forgotten == _FORGOTTEN_AT_ONCE
 
     def _views_of_rows(self) -> Iterable[StateView]:
         return [SideView(side, buffer) for side, buffer in self._buffers.items()]

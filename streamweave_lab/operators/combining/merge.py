@@ -43,6 +43,8 @@ P = TypeVar("P", default=tuple[L, R])
 
 _ITEMS_PER_TURN = 100
 """Items to send at a time, so that the loop can do other work in between."""
+_FEW = 2
+"""Rows join the columns if a batch of columns is at least so many times as long."""
 
 
 class Merge(Step[T, T], SortingNode):
@@ -109,6 +111,9 @@ class Merge(Step[T, T], SortingNode):
             raise AllNeedRows("its items have no event time")
         waiting.add(columns, times, self._number, ())
         self._number += len(columns)
+        # A single row that is due together with columns would turn them all into rows.
+        if 0 < _FEW * len(self._waiting) <= len(columns) and waiting.adopts(self._waiting):
+            self._waiting.clear()
 
     def _hold_as_rows(self, run: Run) -> None:
         for entry in run.entries():

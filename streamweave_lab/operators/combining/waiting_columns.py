@@ -16,18 +16,18 @@ import numpy as np
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.copied import copy_of
 from streamweave_lab.columns.gathered import Gatherer
-from streamweave_lab.columns.listed import ListBlock
+from streamweave_lab.columns.listed import ListBlock, listed
 from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import Array, taken
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
 
 _LONG = 2048
-"""A run of so many rows is not worth copying."""
-_MOST_SHORT_RUNS = 8
-_MOST_LONG_RUNS = 16
-"""Of one order of magnitude. Then the shortest `_MOST_SHORT_RUNS` become one, so that a large state has few runs."""
+"""A run of fewer rows is short, and leaves with others however many rows those have."""
+_COPIED_TOGETHER = 8
+"""So many short runs become one, and so do so many of about the same length. Thus a large state has few runs."""
 _MOST_PARTS = 16
-"""To gather rows from more runs than this is slower than to sort them one by one."""
+_FEWEST_IN_A_PART = 24
+"""To gather fewer rows than this from each of more runs than that is slower than to sort them one by one."""
 _PIECE = 8192
 """About so many rows of each run leave together."""
 _FEWEST_MADE = 64
@@ -76,8 +76,8 @@ class Run:
 class WaitingColumns:
     """The runs of one node. Each is sorted by event time and arrival, and none is empty."""
 
-    def __init__(self, most_parts: int | None = _MOST_PARTS) -> None:
-        self._most_parts = most_parts or inf
+    def __init__(self, *, may_leave_scattered: bool = True) -> None:
+        self._may_leave_scattered = may_leave_scattered
         self.runs: list[Run] = []
         """Replaced as a whole, because other threads read it."""
         self._gatherer = Gatherer()
@@ -92,12 +92,22 @@ class WaitingColumns:
             raise AllNeedRows("its batches have different columns, or different kinds of event times")
         self.keep(new.in_order())
 
+    def adopts(self, entries: Sequence[tuple[float, int, Any]]) -> bool:
+        """Keep Python rows, each after its event time and arrival number. Return False if they are unlike the runs."""
+        times, numbers, rows = zip(*entries, strict=True)
+        with suppress(NeedsRows):
+            new = Run(listed(rows), [np.array(times), np.array(numbers)])
+            if len(set(map(type, times))) == 1 and _form_of(new) == _form_of(self.runs[0]):
+                self.keep(new.in_order())
+                return True
+        return False
+
     def keep(self, new: Run) -> None:
         """Keep a sorted run that has the form of the others."""
         joined = [run for run in self.runs if run.columns.block is new.columns.block and len(run) < _PIECE][-1:]
         if joined:
             new = _sorted([*joined, new], self._gatherer.joined)
-        elif joined := _worth_copying(self.runs):
+        elif joined := _worth_copying([run for run in self.runs if _is_listed(run.columns) == _is_listed(new.columns)]):
             self.runs = [*(run for run in self.runs if run not in joined), _sorted(joined, _copied)]
         self.runs = [*(run for run in self.runs if run not in joined), new]
 
@@ -109,15 +119,16 @@ class WaitingColumns:
     def take(self, until: float) -> Run | None:
         """Remove and return the earliest rows before `until`, with all others of their times.
 
-        Return None if there are none, or if they are scattered over too many runs.
+        Return None if there are none, or if a few are scattered over many runs and may be left.
         """
         if not self.runs:
             self._gatherer = Gatherer()  # it would keep blocks alive
         until = self.end_of_piece(until)
-        due = [run for run in self.runs if run.seconds[0] < until]
-        if not due or len(due) > self._most_parts:
+        due = {run: int(run.seconds.searchsorted(until)) for run in self.runs if run.seconds[0] < until}
+        is_scattered = len(due) > _MOST_PARTS and sum(due.values()) < _FEWEST_IN_A_PART * len(due)
+        if not due or (is_scattered and self._may_leave_scattered):
             return None
-        parts = [self._cut(run, int(run.seconds.searchsorted(until))) for run in due]
+        parts = [self._cut(run, count) for run, count in due.items()]
         return parts[0] if len(parts) == 1 else _sorted(parts, self._gatherer.joined)
 
     def take_any(self, until: float) -> Run | None:
@@ -147,20 +158,20 @@ def taken_together(one: WaitingColumns, other: WaitingColumns, until: float) -> 
 
 def _worth_copying(runs: Sequence[Run]) -> list[Run]:
     """Return the runs that should become one, if any."""
-    if len(runs) < _MOST_SHORT_RUNS:
-        return []
     by_length = sorted(runs, key=len)
-    if len(by_length[_MOST_SHORT_RUNS - 1]) < _LONG:
-        return by_length[:_MOST_SHORT_RUNS]
-    for first, (shortest, longest) in enumerate(zip(by_length, by_length[_MOST_LONG_RUNS - 1 :], strict=False)):
-        if len(longest) < _MOST_SHORT_RUNS * len(shortest):
-            return by_length[first : first + _MOST_SHORT_RUNS]
+    for first, (shortest, longest) in enumerate(zip(by_length, by_length[_COPIED_TOGETHER - 1 :], strict=False)):
+        if len(longest) < max(_LONG, _COPIED_TOGETHER * len(shortest)):
+            return by_length[first : first + _COPIED_TOGETHER]
     return []
+
+
+def _is_listed(columns: Columns) -> bool:
+    return isinstance(columns.block, ListBlock)
 
 
 def _copied(*parts: Columns) -> Columns:
     """Return the rows of all parts in a block of their own: as Arrow arrays if these give the same rows again."""
-    if not any(isinstance(part.block, ListBlock) for part in parts):
+    if not _is_listed(parts[0]):
         with suppress(NeedsRows):
             return copy_of(*parts)
     return Columns(ListBlock([row for part in parts for row in part], parts[0].names))
@@ -178,7 +189,7 @@ def late_rows(times: Times, reached: float, floor: Callable[[float], float] | No
 
 def _form_of(run: Run) -> tuple[object, ...]:
     """Return what must be equal in runs that are joined. Raises: NeedsRows."""
-    return run.columns.names, tuple(run.columns.block.settled), run.seconds.dtype
+    return run.columns.names, run.seconds.dtype
 
 
 def _sorted(runs: Sequence[Run], join: Callable[..., Columns]) -> Run:

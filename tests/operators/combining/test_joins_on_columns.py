@@ -13,7 +13,7 @@ import streamweave_lab as sw
 from streamweave_lab.engine.core.event_time import stretches
 from streamweave_lab.operators.combining import waiting_columns
 from streamweave_lab.operators.combining.matching import buffering
-from streamweave_lab.operators.combining.on_columns import held, ranges, windows
+from streamweave_lab.operators.combining.on_columns import key_codes, ranges, windows
 from streamweave_lab.operators.contents.state_views import state_views_of
 from tests.columns.test_same_as_rows import on_rows, written
 from tests.examples import examples
@@ -41,11 +41,10 @@ def small_pieces(monkeypatch):
     monkeypatch.setattr(stretches, "_STRETCH", 512)
     monkeypatch.setattr(waiting_columns, "_LONG", 100)
     monkeypatch.setattr(waiting_columns, "_PIECE", 150)
-    monkeypatch.setattr(waiting_columns, "_MOST_SHORT_RUNS", 2)
-    monkeypatch.setattr(waiting_columns, "_MOST_LONG_RUNS", 3)
+    monkeypatch.setattr(waiting_columns, "_COPIED_TOGETHER", 3)
     monkeypatch.setattr(ranges, "_PAIRS_AT_ONCE", 200)
     monkeypatch.setattr(windows, "_ROWS_AT_ONCE", 130)
-    monkeypatch.setattr(held, "_SPARE_KEYS", -(10**6))
+    monkeypatch.setattr(key_codes, "_SPARE_KEYS", -(10**6))
     monkeypatch.setattr(buffering, "FEWEST_ROWS", 16)
 
 
@@ -90,6 +89,8 @@ def random_graph(seed):
         events(dice, dice.choice((300, 1300)), disorder=disorder, keys=key_count, time=time, key=key) for key in keys
     ]
     left, right = pa.Table.from_pylist(sides[0]), dice.choice((pa.Table.from_pylist, pa.Table.from_pylist, list))
+    if dice.random() < 0.5 and left["key"].type == pa.string():
+        left = left.set_column(1, "key", left["key"].dictionary_encode())
     join = join_of(KINDS[seed % 3], dice, on=dice.choice(("key", "key", ["key", "shop"])))
     return graph_of(join, left, right(sides[1]), lag=disorder * dice.choice((1.1, 0.96, 0.8)))
 

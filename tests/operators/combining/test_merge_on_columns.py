@@ -67,6 +67,7 @@ def test_a_table_and_a_list_share_the_order_and_the_hold(hold):
 
 def test_rows_that_are_scattered_over_many_batches_are_still_sorted(monkeypatch):
     monkeypatch.setattr(waiting_columns, "_MOST_PARTS", 2)
+    monkeypatch.setattr(waiting_columns, "_FEWEST_IN_A_PART", 1000)
     inputs = events(0, disorder=900), events(1, disorder=900)
     run = merged(*map(pa.Table.from_pylist, inputs), lag=900).run_to_end()
     assert written(run) == written(merged(*inputs, lag=900).run_to_end())

@@ -199,7 +199,7 @@ def ports_with_columns(node: Node) -> Collection[str]:
 
 def _names_before(facts: Facts, names: Collection[str] | None) -> frozenset[str] | None:
     """Return what fields that a node sends are called in its input. None stands for all fields."""
-    if not facts.passes_fields:
+    if not facts.passes_fields or facts.matches_keys:  # a join stores all fields, and either input may have these
         return frozenset()
     if names is None:
         return None if facts.picks is None else frozenset(facts.picks.values())

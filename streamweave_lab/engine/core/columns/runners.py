@@ -35,6 +35,8 @@ from streamweave_lab.operators.combining.holding import HoldingNode
 
 _LONGER_TURNS = 1.5
 """A turn on columns may take so many times as long as one on rows, because its fixed cost is high."""
+_FEWEST_IN_A_JOIN = 256
+"""On a busy machine turns seem slow. A join that took smaller batches for that would go back to rows."""
 
 
 def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> None:
@@ -51,6 +53,8 @@ def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> Non
         results = [channel for port in ports_with_columns(runner.node) for channel in runner.outs[port]]
         if is_merge_or_join(runner.node) and all(type(each) is ColumnsChannel for each in results):
             cast(HoldingNode, runner.node)._columns_at_once = LARGEST_OF_COLUMNS
+        if runner.facts.matches_keys and not runner.core.batch_size:
+            runner.take_at_least(_FEWEST_IN_A_JOIN)
         if isinstance(runner, StampingRunner):
             runner.stamp_with(ColumnWatermarker(runner.source, runner.core, runner.reject))
         if isinstance(runner, SourceRunner):

@@ -7,7 +7,9 @@ the node has in `_current`. Only the last row of each key becomes a Python row t
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import repeat
 from math import inf
+from operator import is_not
 from typing import Any
 
 import numpy as np
@@ -60,9 +62,9 @@ class AsOfColumns(HeldColumns[Enrich[Any, Any, Any]]):
         node._answered.times.update(zip(keys, items.seconds.take(lasts).tolist(), strict=True))
         node._answered.trim()
         # The candidates are the current row of each key, one that stands for no row, and then `rows`.
-        current = [*(node._current.get(key, _NO_ROW) for key in keys), _NO_ROW]
-        seconds = np.array([time for time, _ in current], float)
-        has_row = np.array([each is not _NO_ROW for each in current])
+        times, current = zip(*map(node._current.get, keys, repeat(_NO_ROW)), _NO_ROW, strict=True)
+        seconds = np.array(times, float)
+        has_row = np.fromiter(map(is_not, current, repeat(_NO_ROW[1])), bool)
         chosen = np.empty(len(items), int)
         chosen[index.places] = np.arange(len(keys)).repeat(ends - starts)
         if rows:
@@ -77,7 +79,7 @@ class AsOfColumns(HeldColumns[Enrich[Any, Any, Any]]):
         node._filled_in += missed
         if missed == len(items):
             return {"in": items.columns}
-        earlier = [row if type(row) is dict else self.flat.fields_of("table", row) for _, row in current]
+        earlier = [row if type(row) is dict else self.flat.fields_of("table", row) for row in current]
         candidates = Columns(ListBlock(earlier, self.flat.fields("table")))
         if rows:
             candidates = Columns(GatheredBlock([candidates, rows.columns]))

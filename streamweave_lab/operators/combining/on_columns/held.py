@@ -8,18 +8,15 @@ match. No Python object is made of a row, unless a checkpoint or a user asks for
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import count
 from typing import Any, Generic, TypeVar
 
 import numpy as np
 
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.derived import DerivedBlock, Field, NewColumn, VectorBlock, fields_of
-from streamweave_lab.columns.groups import by_code_and_key
 from streamweave_lab.columns.listed import listed
 from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import EXACT, Array, Vector, all_missing, largest
-from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
@@ -27,17 +24,14 @@ from streamweave_lab.operators.combining.holding import PAUSE
 from streamweave_lab.operators.combining.matching.buffering import BufferingJoin, Entry
 from streamweave_lab.operators.combining.matching.flat_rows import FlatRows
 from streamweave_lab.operators.combining.on_columns.entries import Entries
-from streamweave_lab.operators.combining.on_columns.ranges import CODE, KEY
+from streamweave_lab.operators.combining.on_columns.key_codes import KeyCodes, Keys
+from streamweave_lab.operators.combining.on_columns.ranges import CODE, KEY, MATCHED, NUMBER
 from streamweave_lab.operators.combining.waiting_columns import Run, WaitingColumns
 from streamweave_lab.operators.contents.slices import chunks_of
 from streamweave_lab.operators.contents.state_views import StateView
 
 N = TypeVar("N", bound=BufferingJoin)
 
-_SPARE_KEYS = 65_536
-"""Codes of keys without a row are forgotten when they are so many, and more than the rows."""
-_MOST_CODES = 2**36
-"""A code is multiplied by the length of a run, and that must fit into 63 bits."""
 _ENTRIES_AT_ONCE = 1024
 
 
@@ -47,9 +41,8 @@ class HeldColumns(Generic[N]):
     def __init__(self, node: N, flat: FlatRows) -> None:
         self.node = node
         self.flat = flat
-        self.sides = {port: WaitingColumns(most_parts=None) for port in node._key_arguments}
-        self._codes: dict[Any, int] = {}
-        self._next_code = 0
+        self.sides = {port: WaitingColumns(may_leave_scattered=False) for port in node._key_arguments}
+        self._codes = KeyCodes(node._join_keys)
 
     # What each join defines
 
@@ -75,15 +68,15 @@ class HeldColumns(Generic[N]):
         node = self.node
         if node.holds + len(batch) > node._hold:
             raise NeedsRows("a batch does not fit into its hold=")
-        columns, keys, of_row = self._with_keys(port, batch.items)
+        columns, keys = self._with_keys(port, batch.items)
         times = Times(_seconds_of(batch.times))
-        run = self._run_of(port, columns, self.sorted_by(times.seconds), keys, of_row)
+        run = self._run_of(port, columns, self.sorted_by(times.seconds), keys)
         if (is_late := times.seconds < node._reached).any():
             (late,) = is_late.nonzero()
             self.take_late(port, columns.at(late), times.at(late))
             run = run.at((~is_late).nonzero()[0])
         if len(run):
-            run.arrays[1][:] = np.arange(node._number, node._number + len(run))
+            run.arrays[NUMBER][:] = np.arange(node._number, node._number + len(run))
             node._number += len(run)
             node.holds += len(run)
             run = run.in_order()
@@ -101,9 +94,9 @@ class HeldColumns(Generic[N]):
             for port, side in self.sides.items():
                 if own := [entry for entry in chunk if entry.port == port]:
                     _, times, numbers, keys, items, matched = zip(*own, strict=True)
-                    run = self._run_of(port, listed(items), _seconds_of(times), keys, np.arange(len(own)))
-                    run.arrays[1][:] = numbers
-                    run.arrays[-1][:] = matched
+                    run = self._run_of(port, listed(items), _seconds_of(times), self._codes.of_keys(keys))
+                    run.arrays[NUMBER][:] = numbers
+                    run.arrays[MATCHED][:] = matched
                     side.keep(run.in_order())
             yield from PAUSE
 
@@ -111,22 +104,14 @@ class HeldColumns(Generic[N]):
         """Return all rows, as the node would hold them without columns."""
         return Entries([(port, run) for port, side in self.sides.items() for run in side.runs])
 
-    def _with_keys(self, port: str, items: Any) -> tuple[Columns, Sequence[Any], Array]:
-        """Return a batch as columns, its keys in the form in which they match, and each row's index among those."""
-        join_keys = self.node._join_keys
-        if not isinstance(items, Columns):
-            columns = listed(items)
-            try:
-                return columns, [join_keys.of(port, item) for item in items], np.arange(len(items))
-            except user_failure():
-                raise NeedsRows("the key of an item cannot be read") from None
-        expression = expression_of(self.node._key_arguments[port].read)
-        groups, keys = by_code_and_key(np.zeros(len(items), int), 1, expression, items)
-        if not join_keys.plain[port].issuperset(map(type, keys)):
-            keys = [join_keys.settled(port, key) for key in keys]
-        return items, keys, groups.of_row
+    def _with_keys(self, port: str, items: Any) -> tuple[Columns, Keys]:
+        """Return a batch as columns, and its keys. Raises: NeedsRows."""
+        key = expression_of(self.node._key_arguments[port].read)
+        if isinstance(items, Columns) and key is not None:
+            return items, self._codes.of_columns(port, key, items)
+        return listed(items), self._codes.of_rows(port, items)
 
-    def _run_of(self, port: str, columns: Columns, seconds: Array, keys: Sequence[Any], of_row: Array) -> Run:
+    def _run_of(self, port: str, columns: Columns, seconds: Array, keys: Keys) -> Run:
         """Return a run in the order of arrival, whose numbers the caller fills in. Raises: NeedsRows."""
         if not columns.block.has_dicts:
             raise NeedsRows("its items are objects of a class")
@@ -134,24 +119,12 @@ class HeldColumns(Generic[N]):
             raise NeedsRows(f"the items on {port} have different fields")
         if any(run.seconds.dtype != seconds.dtype for run in self.sides[port].runs[:1]):
             raise NeedsRows(f"the items on {port} have different kinds of event times")
-        if self._next_code > _MOST_CODES:
-            raise NeedsRows("it has had very many keys")
-        first_code = self._next_code
-        self._next_code += len(keys)
-        try:
-            codes = np.fromiter(map(self._codes.setdefault, keys, count(first_code)), int, len(keys))
-        except TypeError:
-            raise NeedsRows("a key cannot be hashed") from None
-        objects = np.fromiter(keys, object, len(keys))
         numbers, matched = np.empty(len(columns), int), np.zeros(len(columns), bool)
-        return Run(columns, [seconds, numbers, codes.take(of_row), objects.take(of_row), matched])
+        return Run(columns, [seconds, numbers, *keys, matched])
 
     def _forget_codes(self) -> None:
-        if len(self._codes) > 2 * self.node.holds + _SPARE_KEYS:
-            self._codes = {}
-            for side in self.sides.values():
-                for run in side.runs:
-                    self._codes.update(zip(run.arrays[KEY].tolist(), run.arrays[CODE].tolist(), strict=True))
+        if self._codes.has_many_spare(self.node.holds):
+            self._codes.keep_only(Keys(run.arrays[CODE], run.arrays[KEY]) for _, run in self.entries().runs)
 
     # Sending results
 
