@@ -18,13 +18,13 @@ import multiprocessing
 import os
 import sys
 import threading
-import time
 from collections.abc import Sequence
 from contextlib import suppress
 from importlib import import_module
 from multiprocessing.connection import Connection, wait
 from typing import Any, TextIO
 
+from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.operators.map_process import own_modules_first
 
 _FORKS = sys.platform == "linux"
@@ -116,33 +116,31 @@ def _keep_workers(number: int, orders: Connection) -> None:
     scheduler: Any = multiprocessing.parent_process()
     workers: list[Any] = []
 
-    def has_order() -> bool:
-        """Wait for an order, or for the end of a process."""
+    def next_order() -> Any:
+        """Wait for an order and return it; None if a process has ended first."""
         wait([orders, scheduler.sentinel, *(each.sentinel for each in workers)])
-        return scheduler.is_alive() and orders.poll()
+        return orders.recv() if scheduler.is_alive() and orders.poll() else None
 
-    def start_missing() -> None:
+    def start_missing(address: str) -> None:
         workers[:] = [each for each in workers if each.is_alive()]
         while len(workers) < number:
             workers.append(_PROCESSES.Process(target=_work, args=(address,), daemon=True))
             workers[-1].start()
 
     try:
-        if not has_order():
+        if (address := next_order()) is None:
             return
-        address = orders.recv()
-        start_missing()
-        if not has_order():
+        start_missing(address)
+        if next_order() != "keep":
             return
-        orders.recv()
-        while not has_order():
+        while next_order() != "end":
             if not scheduler.is_alive():
                 return
-            time.sleep(_REPLACE_SECONDS)
-            start_missing()
-        deadline = time.monotonic() + _END_SECONDS
+            if not orders.poll(_REPLACE_SECONDS):
+                start_missing(address)
+        deadline = SYSTEM_CLOCK.now() + _END_SECONDS
         for worker in workers:
-            worker.join(max(0.0, deadline - time.monotonic()))
+            worker.join(max(0.0, deadline - SYSTEM_CLOCK.now()))
     finally:
         for worker in workers:
             worker.kill()

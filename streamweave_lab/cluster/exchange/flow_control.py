@@ -34,6 +34,8 @@ _ROUND_TRIP_SHARE = 0.75
 """A credit covers this share of a round trip. That includes the work on the items, so with all it would run away."""
 _CREDIT_BYTES = 24_000_000
 """The credits of an edge count up to this size. Above it the speed of the store matters, which only commits show."""
+_UNREAD_COLUMNS_BYTES = 12_000_000
+"""Narrow columns take little memory, and come so fast that `MOST_IN_FLIGHT` would not last between two commits."""
 _UNKNOWN_ITEM_BYTES = 500
 """The size that is assumed for an item until a block has been encoded."""
 _ITEM_OVERHEAD_BYTES = 2
@@ -59,6 +61,8 @@ class Route(NamedTuple):
     """The highest number of those edges ("hops") that one item passes."""
     max_lead: float | None = None
     """How many items of all senders may wait for the frontier behind the edge; None if no node there waits for it."""
+    has_columns: bool = False
+    """Whether its items travel as columns."""
 
 
 class FlowControl:
@@ -142,7 +146,7 @@ class FlowControl:
         if not self._credit.window_seconds:  # else the next watermark may lower it
             self._allowance.raise_to_credit(self._credit.items)
         is_too_much = (
-            self._unread() >= max(MOST_IN_FLIGHT, self._route.capacity or 0)
+            self._unread() >= max(self._most_unread(), self._route.capacity or 0)
             or outgoing.unpublished(self._edge) >= _MAX_UNPUBLISHED_BLOCKS
         )
         self._set_full(in_flight >= self._allowed() or is_too_much)
@@ -164,8 +168,16 @@ class FlowControl:
         delay = (_FLIGHT_COMMITS * self._outgoing.commit_seconds - _FLIGHT_SECONDS) * (1 + self._route.later_hops)
         seconds = max(_FLIGHT_SECONDS + delay, _ROUND_TRIP_SHARE * min(self._allowance.round_trips))
         credit = credit.stretched(seconds / _FLIGHT_SECONDS)
-        item_bytes = self._outgoing.item_bytes.get(self._edge, _UNKNOWN_ITEM_BYTES) + _ITEM_OVERHEAD_BYTES
-        return credit._replace(items=min(credit.items, _CREDIT_BYTES // (item_bytes * credit.senders)))
+        return credit._replace(items=min(credit.items, _CREDIT_BYTES // (self._item_bytes() * credit.senders)))
+
+    def _item_bytes(self) -> int:
+        return self._outgoing.item_bytes.get(self._edge, _UNKNOWN_ITEM_BYTES) + _ITEM_OVERHEAD_BYTES
+
+    def _most_unread(self) -> int:
+        """Return how many items may wait for the direct receivers, however quick these are."""
+        if not self._route.has_columns:
+            return MOST_IN_FLIGHT
+        return max(MOST_IN_FLIGHT, _UNREAD_COLUMNS_BYTES // self._item_bytes())
 
     def _allowed(self) -> int:
         """Return how many items may be in flight now."""

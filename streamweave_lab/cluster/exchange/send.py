@@ -103,7 +103,7 @@ class Send(Sink[Any], TakesColumns):
         self._last_block = 0
         """The number of the last block that was sealed."""
         self._last_block_in_snapshot = 0
-        if not isinstance(self.fields, str):  # until a block has been encoded
+        if self._route.has_columns:  # until a block has been encoded
             self._outgoing.item_bytes.setdefault(self.edge, _CELL_BYTES * (len(self.fields) + 1))
         self._flow = FlowControl(self.edge, self._outgoing, self._route, len(self._receivers), self.clock.now)
         self._lane = Lane(self._receivers)

@@ -90,6 +90,7 @@ def graph_of_shard(
             fixed_capacity = DEFAULT_CAPACITY if isinstance(fields, str) else _COLUMNS_CAPACITY
             default_capacity = None if adapts else fixed_capacity
             route = Route(shard, senders=len(plan.places[source]), capacity=edge.capacity or default_capacity)
+            route = route._replace(has_columns=not isinstance(fields, str))
             # Only a shard with a source can hold items back; others pass on what they get.
             if route.capacity is None and has_source:
                 route = route._replace(later_edges=ahead[target].edges, later_hops=ahead[target].hops)
