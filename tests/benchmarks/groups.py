@@ -29,6 +29,7 @@ MODULES = (
     "charts",
     "trace",
     "kernel",
+    "kernel_jobs",
     "browser",
     "checkpoints",
     "hand_over",

@@ -23,6 +23,9 @@ if TYPE_CHECKING:
 
 FEWEST_ROWS = 96
 """A batch of columns costs about as much as so many rows, however short it is."""
+_SHORT_BATCHES_BORNE = 8
+_PATIENCE = 4
+"""Once a batch has needed rows, later ones may too. So columns must then promise so many times the cost of moving."""
 
 
 class Entry(NamedTuple):
@@ -128,42 +131,41 @@ class BufferingJoin(JoiningNode, TakesColumns):
     def _take_either(self, port: str, batch: Batch) -> None:
         """Process a batch of columns or of rows, after moving what the node holds if that pays."""
         self._forget_copy()
-        gain = len(batch) - FEWEST_ROWS
-        if self._held_columns is None:
-            self._reason_to_move = max(0, self._reason_to_move + gain)
-            if self._reason_to_move > self.holds:
-                self._take_after(self._moving_to_columns(), port, batch)
-                return
-        else:
-            self._reason_to_move = max(0, self._reason_to_move - gain)
-            if self._reason_to_move > self.holds + 8 * FEWEST_ROWS:
-                self._take_after(self._moving_to_rows(), port, batch)
-                return
-        self._take_as_held(port, batch)
+        if self._should_move(len(batch)):
+            moving = self._moving_to_columns() if self._held_columns is None else self._moving_to_rows()
+            do_in_turns(self, self._taking_after(moving, port, batch))
+        elif not self._has_taken(port, batch):
+            do_in_turns(self, self._taking_after(self._moving_to_rows(), port, batch))
 
-    def _take_as_held(self, port: str, batch: Batch) -> None:
+    def _should_move(self, length: int) -> bool:
+        """Count a batch of this length, and return whether the items should be held the other way."""
+        gain = length - FEWEST_ROWS
+        if self._held_columns is not None:
+            self._reason_to_move = max(0, self._reason_to_move - gain)
+            return self._reason_to_move > self.holds + _SHORT_BATCHES_BORNE * FEWEST_ROWS
+        self._reason_to_move = max(0, self._reason_to_move + gain)
+        return self._reason_to_move > self.holds * (_PATIENCE if self._columns_problem else 1)
+
+    def _has_taken(self, port: str, batch: Batch) -> bool:
+        """Process a batch as the items are held now. Return False, and change nothing, if it needs rows."""
         if self._held_columns is None:
             if self._columns_problem and isinstance(batch.items, InColumns):
                 self._rows_instead += len(batch)
             self._take_rows(port, as_rows(batch))
-            return
+            return True
         try:
             self._held_columns.take(port, batch)
         except NeedsRows as reason:
             self._columns_problem = str(reason)
-        else:
-            return
-        # This is outside `except`, or the errors of items would show NeedsRows as their cause.
-        self._take_after(self._moving_to_rows(), port, batch)
+            return False
+        return True
 
-    def _take_after(self, moving: Iterator[None], port: str, batch: Batch) -> None:
-        def work() -> Iterator[None]:
-            self.holds += len(batch)  # a run that is stopped meanwhile counts the batch as dropped
-            yield from moving
-            self.holds -= len(batch)
-            self._take_as_held(port, batch)
-
-        do_in_turns(self, work())
+    def _taking_after(self, moving: Iterator[None], port: str, batch: Batch) -> Iterator[None]:
+        self.holds += len(batch)  # a run that is stopped meanwhile counts the batch as dropped
+        yield from moving
+        self.holds -= len(batch)
+        if not self._has_taken(port, batch):
+            yield from self._taking_after(self._moving_to_rows(), port, batch)
 
     def _moving_to_columns(self) -> Iterator[None]:
         self._reason_to_move = 0
