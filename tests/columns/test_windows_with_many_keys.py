@@ -268,3 +268,33 @@ def test_results_before_1970_are_rows() -> None:
     driven.take([{"at": -1, "user": user} for user in range(20)], as_columns=True)
     driven.advance(None)
     assert (len(driven.sent["out"]), driven.as_columns) == (20, [])
+
+
+def test_sessions_leave_as_columns_although_a_few_keys_have_come_as_rows() -> None:
+    driven = Driven(sw.Window("w", {"n": sw.count()}, sw.Session(gap=5), key="user"))
+    for at, frontier in (1, 10), (11, None):
+        driven.take([{"at": at, "user": user} for user in range(24)], as_columns=True)
+        driven.take([{"at": at, "user": 3}], as_columns=False)
+        driven.advance(frontier)
+    assert [row["n"] for columns in driven.as_columns for row in columns] == ([1] * 3 + [2] + [1] * 20) * 2
+
+
+def test_what_is_remembered_of_closed_sessions_does_not_depend_on_the_steps_of_the_frontier() -> None:
+    states = []
+    for frontiers, as_columns in (range(0, 31, 5), False), ([30], False), ([30], True), ([15, 30], True):
+        driven = Driven(sw.Window("w", sw.count(), sw.Session(gap=5), key="user"))
+        driven.take([{"at": at, "user": "a"} for at in (1, 7, 22) * 9], as_columns=as_columns)
+        for frontier in frontiers:
+            driven.advance(frontier)
+        states.append(driven.window.snapshot()["closed"])
+    assert states == [(12, {"a": 27})] * 4
+
+
+@pytest.mark.parametrize("size", [sw.Session(gap=3), sw.Tumbling(seconds=5)])
+def test_a_checkpoint_of_only_the_changes_has_the_keys_that_columns_have_changed(size: Any) -> None:
+    driven = Driven(sw.Window("w", {"n": sw.count()}, size, key="user"))
+    driven.take([{"at": 1, "user": user} for user in range(40)], as_columns=True)
+    table, *_ = driven.window._state_tables()
+    assert [*table.everything()]
+    driven.take([{"at": 2, "user": user} for user in range(20)], as_columns=True)
+    assert table.touched == {*range(20)}

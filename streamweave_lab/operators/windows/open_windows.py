@@ -97,7 +97,7 @@ class EventTimeState(WindowState):
         closed = self.windows.closed
         self.windows.closed = []
         for window in closed:
-            yield from free(window.panes)
+            yield from free(window.panes, [] if window.packed is None else window.packed.keys)
 
     def frontier_out(self, frontier: float) -> float:
         """Return the watermark to send on: the frontier, but not beyond a window that may still send corrections."""

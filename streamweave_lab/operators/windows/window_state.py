@@ -14,11 +14,12 @@ it may pause, and `do_in_turns` spreads it over several turns of the node. Among
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
 from functools import cached_property
-from itertools import islice, repeat
+from itertools import islice, repeat, starmap
 from math import inf
 from types import CoroutineType
 from typing import Any, Generic, NamedTuple, TypeVar, cast
@@ -533,6 +534,5 @@ def free(*containers: dict[Any, Any] | list[Any]) -> Iterator[None]:
     for container in containers:
         remove: Callable[[], object] = container.popitem if isinstance(container, dict) else container.pop
         while len(container) > _FREED_AT_ONCE:
-            for _ in range(_CHUNK):
-                remove()
+            deque(starmap(remove, repeat((), _CHUNK)), maxlen=0)  # a loop in C
             yield None

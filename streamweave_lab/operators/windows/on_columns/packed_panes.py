@@ -27,19 +27,19 @@ class PackedPanes(PackedKeys):
         super().__init__(panes)
         self._packing = packing
         self._matrix = np.empty((0, len(packing.initial)))
-        self._keys: list[Any] = []
+        self.keys: list[Any] = []
         """The key of each slot. It may have been unpacked since."""
 
     def _values_at(self, places: list[int]) -> list[Any]:
         return self._packing.unpacked(self._matrix[places])
 
     def _packed_keys(self) -> list[Any]:
-        return self._keys
+        return self.keys
 
     def unpacking(self) -> Iterator[None]:
         """Unpack all keys, and use their slots again."""
         yield from super().unpacking()
-        self._keys = []
+        self.keys = []
 
     def accumulators(self, stored: list[Any]) -> Sequence[Any]:
         """Return the accumulators for some values of the dictionary."""
@@ -61,13 +61,13 @@ class PackedPanes(PackedKeys):
     def write(self, keys: list[Any], slots: Array, matrix: Array) -> None:
         """Store the accumulators of keys. `slots` are from `read`."""
         new = np.flatnonzero(slots < 0)
-        new_keys, first = picked(keys, new), len(self._keys)
+        new_keys, first = picked(keys, new), len(self.keys)
         slots[new] = np.arange(first, first + len(new))
         with CHANGING:
             self._matrix = with_room(self._matrix, first + len(new))
             self._matrix[slots] = matrix
-            self._keys += new_keys
-            self.by_key.update(zip(new_keys, range(first, len(self._keys)), strict=True))
+            self.keys += new_keys
+            self.by_key.update(zip(new_keys, range(first, len(self.keys)), strict=True))
 
 
 def fold_packed(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from itertools import islice, repeat
+from itertools import chain, islice, repeat
 from typing import Any
 
 import numpy as np
@@ -110,6 +110,17 @@ class PackedSessions(PackedKeys):
             self._matrix[rows, OWNER] = numbers[owners]
             self._firsts[numbers], self._counts[numbers] = self._used + counts.cumsum() - counts, counts
             self._used = rows.stop
+
+    def try_to_pack(self, keys: list[Any]) -> bool:
+        """Pack keys that have their usual sessions, and return whether that was possible."""
+        of_keys = [self.by_key[key] for key in keys]
+        try:
+            matrix = self.packed([*chain(*of_keys)])
+        except NeedsRows:
+            return False
+        matrix[:, OWNER] = np.arange(len(keys)).repeat(list(map(len, of_keys)))
+        self.write(keys, np.full(len(keys), -1), matrix)
+        return True
 
     def _numbered(self, keys: list[Any]) -> list[int]:
         """Give these keys numbers, and return them."""

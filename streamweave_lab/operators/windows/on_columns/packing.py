@@ -10,7 +10,9 @@ checkpoint or a view, first unpacks those that it needs.
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import accumulate, pairwise
 from types import NoneType
@@ -94,18 +96,18 @@ class Packed(Sequence[Any]):
 
 def split_stored(stored: list[Any]) -> tuple[Array, dict[int, Any]]:
     """Return the values of a dictionary with packed keys as numbers. Others become -1, and are returned by index."""
-    if {int}.issuperset(map(type, stored)):
-        return np.fromiter(stored, int, len(stored)), {}
+    with suppress(TypeError):
+        return np.frombuffer(array("q", stored), np.int64), {}
     usual = {index: each for index, each in enumerate(stored) if type(each) is not int}
     return np.array([each if type(each) is int else -1 for each in stored]), usual
 
 
-def with_room(array: Array, length: int) -> Array:
+def with_room(rows: Array, length: int) -> Array:
     """Return an array with at least so many rows: this one, or a copy with room for as many again."""
-    if length <= len(array):
-        return array
-    larger = np.empty((2 * length, *array.shape[1:]), array.dtype)
-    larger[: len(array)] = array
+    if length <= len(rows):
+        return rows
+    larger = np.empty((2 * length, *rows.shape[1:]), rows.dtype)
+    larger[: len(rows)] = rows
     return larger
 
 

@@ -45,7 +45,7 @@ class _Column(NamedTuple):
 
 def result_columns(options: WindowOptions, maker: RowMaker, panes: DuePanes) -> tuple[Columns, Times] | None:
     """Return the results of these panes and their event times; None if a datetime may not hold a start or an end."""
-    ends = np.array(panes.ends, float)
+    ends = np.fromiter(panes.ends, float, len(panes.ends))
     if min(panes.starts) < 0 or ends.max() >= LATEST_QUICK_TIME:
         return None
     layout: Any = options.layout

@@ -17,6 +17,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from itertools import chain, islice, repeat
+from math import inf
 from typing import Any
 
 import numpy as np
@@ -93,7 +94,7 @@ def _bounds(seconds: Array, gap: float) -> tuple[Array, Array]:
         if seconds.dtype != float:  # only some of the starts would stay whole numbers
             raise NeedsRows("its event times are whole numbers, and the gap is not")
         starts = np.where(is_rounded, all_plus(seconds, 0.0), seconds)
-    if not ((starts < ends) & (ends < np.inf)).all():
+    if not ((starts < ends) & (ends < inf)).all():
         raise NeedsRows("an event time belongs to no session")
     return starts, ends
 
@@ -172,17 +173,18 @@ def _replayed(
     """Return the serial number and the accumulator of a tangled cluster. Rows are `(item, start, end, arrival)`."""
     step, initial = state.fold.step, state.fold.initial
     serials, starts, ends, _, _, accumulators = map(list, members_of(old, 6))
+    starts.append(inf)  # so that each session has a next one
     for item, start, end, arrival in rows:
         low = bisect_right(ends, start)
-        high = bisect_left(starts, end, low)
-        if high - low == 1:
-            accumulators[low] = step(accumulators[low], item)
-        elif high == low:
+        if end <= starts[low]:
             accumulators.insert(low, step(initial, item))
             serials.insert(low, arrival)
             starts.insert(low, start)
             ends.insert(low, end)
+        elif end <= starts[low + 1]:
+            accumulators[low] = step(accumulators[low], item)
         else:
+            high = bisect_left(starts, end, low)
             accumulators[low:high] = (state.merged(accumulators[low:high], item),)
             del serials[low + 1 : high], starts[low + 1 : high], ends[low : high - 1]
         if start < starts[low]:

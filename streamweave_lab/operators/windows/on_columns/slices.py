@@ -14,6 +14,7 @@ its rows are late. The rows are then grouped by slice and key, and each group up
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 from typing import Any
 
 import numpy as np
@@ -28,6 +29,7 @@ from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.on_columns.folding import folded
 from streamweave_lab.operators.windows.on_columns.needs import PACKED_KERNELS, has_kernels
+from streamweave_lab.operators.windows.on_columns.packing import Packing
 from streamweave_lab.operators.windows.on_columns.placing import intervals
 from streamweave_lab.operators.windows.on_columns.sliding import report_late, take_part
 from streamweave_lab.operators.windows.slices.slice import Slice
@@ -102,7 +104,8 @@ def _add_to_slices(state: SlicedState, columns: Columns, interval_of_row: Any, s
     after = folded(state.fold, before, groups, columns)
     if not _are_numbers(state, columns):
         state.last_unknown_slice = max(state.last_unknown_slice, *(each.number for each in filter(None, slices)))
-    if not state.has_only_numbers():
+        _check_kinds(state, keys, after)
+    elif not _has_only_numbers(state, most_to_read=len(keys)):
         _check_kinds(state, keys, after)
     arrivals = state.arrivals  # counts the arrival numbers
     newest = state.newest  # for each key, the slice in which it got an entry last
@@ -125,6 +128,19 @@ def _are_numbers(state: SlicedState, columns: Columns) -> bool:
     expressions: Any = (expression_of(part.of) for part in parts if part.name != "count")
     is_simple = has_kernels(state.fold, PACKED_KERNELS)
     return is_simple and all(values_of(each, columns).kind in NUMBER_KINDS for each in expressions)
+
+
+def _has_only_numbers(state: SlicedState, most_to_read: int) -> bool:
+    """Return whether the slices are known to have only numbers, if need be by reading a few accumulators."""
+    unknown = state.unknown_slices()
+    if len(unknown) + sum(len(each.panes) for each in unknown) > most_to_read:
+        return False
+    try:
+        Packing(state.fold).packed([entry[1] for each in unknown for entry in each.panes.values()])
+    except NeedsRows:
+        return False
+    state.last_unknown_slice = -inf
+    return True
 
 
 def _check_kinds(state: SlicedState, keys: list[Any], after: list[Any]) -> None:

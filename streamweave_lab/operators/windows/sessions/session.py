@@ -58,6 +58,7 @@ from streamweave_lab.operators.windows.sessions.session_list import (
 )
 from streamweave_lab.operators.windows.sizes import Session, Tumbling
 from streamweave_lab.operators.windows.window_state import (
+    PANES_AT_ONCE,
     Due,
     DuePane,
     MakeResult,
@@ -266,7 +267,7 @@ class SessionState(WindowState):
     def merged(self, accumulators: list[Any], fold_input: Any) -> Any:
         """Return the accumulator of several sessions and of the item that joins them."""
         fold = self.fold
-        accumulator = fold.step(self._initial[None], fold_input)
+        accumulator = fold.step(fold.initial if self._initial.is_shared else self._initial[None], fold_input)
         assert fold.merge is not None  # noqa: S101 - `choose_fold` has seen to it
         return fold.merge(reduce(fold.merge, accumulators), accumulator)
 
@@ -286,6 +287,17 @@ class SessionState(WindowState):
         for key in unpacked_before:
             self._deadline_by_key.pop(key, None)
 
+    def _pack_the_rest(self) -> bool:
+        """Pack the few keys that are not, so that all sessions can leave as columns. Return whether that was done."""
+        keys = self._deadline_by_key
+        if self.packed is None or len(keys) > min(PANES_AT_ONCE, self.packed.key_count):
+            return False
+        if not all(isinstance(self._sessions[key], tuple) for key in keys) or not self.packed.try_to_pack([*keys]):
+            return False
+        keys.clear()
+        self._deadlines.clear()
+        return True
+
     def unpacking(self) -> Iterator[None]:
         """Give all packed keys their usual sessions."""
         return iter(()) if self.packed is None else self.packed.unpacking()
@@ -300,7 +312,7 @@ class SessionState(WindowState):
             passed_before = self._passed
             self._passed = frontier
             self._closed_until = plus(frontier, -self.options.allowed_lateness)
-            has_deadline = bool(self._deadlines) and self._deadlines[0][0] <= frontier
+            has_deadline = bool(self._deadlines) and self._deadlines[0][0] <= frontier and not self._pack_the_rest()
             has_packed = self.packed is not None and self.packed.key_count
             if has_deadline or has_packed or self._closed_sessions.table:
                 # An item of a session that ended a gap ago is late, unless an open session reaches back to it.
@@ -406,6 +418,7 @@ class SessionState(WindowState):
 
     def finished(self) -> None:
         """Send every session that was not sent yet."""
+        self._pack_the_rest()
         sessions, deadline_by_key, deadlines = self._sessions, self._deadline_by_key, self._deadlines
         packed = self.packed
         are_mixed = packed is None or packed.key_count < len(sessions)

@@ -126,11 +126,7 @@ class Slices:
         slices = map(self._by_number.get, self._numbers.copy())  # None for one that the node removes meanwhile
         return [each for each in slices if each is not None and each.panes]
 
-    def lie_after(self, number: float) -> bool:
-        """Return whether all slices are later than the one with this number."""
-        return not self._numbers or self._numbers[0] > number
-
-    def between(self, low: int, high: int) -> list[Slice]:
+    def between(self, low: float, high: float) -> list[Slice]:
         """Return the slices from number `low` to before `high`."""
         numbers = self._numbers
         return [self._by_number[n] for n in numbers[bisect_left(numbers, low) : bisect_left(numbers, high)]]

@@ -222,9 +222,9 @@ class SlicedState(SlidingState):
         time_slice.panes[key] = next(self.arrivals), accumulator
         self.newest[key] = time_slice
 
-    def has_only_numbers(self) -> bool:
-        """Return whether all slices are known to have only numbers."""
-        return self._slices.lie_after(self.last_unknown_slice)
+    def unknown_slices(self) -> list[Slice]:
+        """Return the slices that may have other values than numbers."""
+        return self._slices.between(-inf, self.last_unknown_slice + 1)
 
     def note_change(self, time_slice: Slice, key: Any) -> None:
         """Note for early results that a key has got items in a slice."""
@@ -300,7 +300,7 @@ class SlicedState(SlidingState):
         window = OpenWindow(*self.grid.window_bounds(number), sent=False, panes={})
         pairs = yield from self._stacks.merging(number)
         for chunk in in_chunks(pairs):
-            window.panes.update(self._accumulators(chunk, window.start, window.end))
+            self._add_accumulators(window.panes, chunk, window.start, window.end)
             yield
         self.first_sliced = number + 1
         first_needed_slice = (number + 1) * self.grid.stride  # the first slice of the next window
@@ -315,16 +315,14 @@ class SlicedState(SlidingState):
                 yield
         return window
 
-    def _accumulators(self, pairs: Iterable[tuple[Any, Entry]], start: float, end: float) -> dict[Any, Any]:
-        """Return accumulators by key that the caller may change. Reject the panes whose slices could not be merged."""
-        by_key = {}
+    def _add_accumulators(self, by_key: dict[Any, Any], pairs: Iterable[Any], start: float, end: float) -> None:
+        """Add an accumulator that may be changed for each `(key, Entry)`. Reject the panes that could not be merged."""
         copy = self.merging.copy
         for key, (arrival, accumulator) in pairs:
             if arrival == FAILED:  # then the error is in the place of the accumulator
                 self.node.reject(Pane(key, start, end, []), accumulator, last_instant(end))
             else:
                 by_key[key] = accumulator if copy is None else copy(accumulator)
-        return by_key
 
     def send_early(self) -> None:
         """Send the panes that have changed, of windows that were not sent yet."""
@@ -345,7 +343,8 @@ class SlicedState(SlidingState):
             changed = yield from orders.merging(number)
             # A pane whose merge has failed is left out here, and rejected once, when it is due.
             pairs = ((key, entries[key]) for key, _ in changed if entries[key][0] != FAILED)
-            panes = self._accumulators(pairs, start, end)
+            panes: dict[Any, Any] = {}
+            self._add_accumulators(panes, pairs, start, end)
             self.panes_to_send += len(panes)
             yield from ((key, start, end, accumulator, last_instant(end)) for key, accumulator in panes.items())
 
