@@ -41,6 +41,7 @@ MODULES = (
     "folders",
     "tables",
     "operators",
+    "joins",
     "rules",
     "postgres_table",
     "changing_tables",

@@ -131,10 +131,15 @@ def _timed(each: Ways, rows: int, expected: Rows) -> dict[str, float]:
     return times
 
 
-def _in_other_python(python: str, script: str, expected: Rows, *paths: Path) -> float:
+def answer_of_peer(python: str, script: str, *args: str | Path) -> dict[str, Any]:
+    """Return what a file of this folder prints in another interpreter."""
+    command = [python, "-I", Path(__file__).with_name(script), *args]
+    return json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout.splitlines()[-1])
+
+
+def _in_other_python(python: str, script: str, expected: Rows, *args: str | Path) -> float:
     """Run a peer. Return its microseconds for a row."""
-    command = [python, "-I", Path(__file__).with_name(script), *paths]
-    found = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout.splitlines()[-1])
+    found = answer_of_peer(python, script, *args)
     check_same(script, found["rows"], expected)
     return float(found["seconds"]) / ROWS * 1e6
 
@@ -151,8 +156,8 @@ def _peers(folder: Path) -> dict[str, float]:
         times["CSV, Pathway"] = _in_other_python(python, "peer_pathway.py", expected, text)
     if python := os.environ.get(FLINK):
         tiny_text, tiny_packed = jobs.write_tables(folder, 100)
-        times["CSV, Flink"] = _in_other_python(python, "peer_flink.py", expected, text, tiny_text)
-        times["Parquet, Flink"] = _in_other_python(python, "peer_flink.py", expected, packed, tiny_packed)
+        times["CSV, Flink"] = _in_other_python(python, "peer_flink.py", expected, "sensors", text, tiny_text)
+        times["Parquet, Flink"] = _in_other_python(python, "peer_flink.py", expected, "sensors", packed, tiny_packed)
     return times
 
 
