@@ -101,3 +101,13 @@ def test_workers_that_were_started_ahead_end_if_the_graph_cannot_be_sent(monkeyp
     with pytest.raises(GraphError):
         sw.Graph("g", sw.Replay("n", [1]) >> sw.ForEach("end", lambda _: lock)).start(workers=2)
     processes.return_value.close.assert_called_once()
+
+
+@pytest.mark.systems
+def test_workers_import_from_the_working_directory_and_print_to_standard_error(tmp_path, monkeypatch, capfd):
+    (tmp_path / "greeting.py").write_text("print('hello', flush=True)")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", [*sys.path, ""])
+    with closing(LocalWorkers(1)) as workers, Client(workers.address(), set_as_default=False) as client:
+        client.run(exec, "import os; os.chdir(os.sep); import greeting", {})
+    assert "hello" in capfd.readouterr().err

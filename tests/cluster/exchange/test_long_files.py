@@ -75,8 +75,7 @@ def test_blocks_are_larger_only_on_shards_and_for_few_files(tmp_path, blocks, sh
 def test_blocks_begin_small_again_after_an_odd_line(tmp_path, blocks):
     write_sales(tmp_path, 1, 20_000, odd_line=10_000)
     assert totals(sums_of(tmp_path / "0.csv")[0].run_to_end(shards=2)) == totals_by_duckdb(tmp_path)
-    assert 1 in blocks[blocks.index(4) : -5]
-    assert blocks[-2] == 4
+    assert "".join(map(str, blocks)).count("234") == 2  # they grow at the start, and after that line
 
 
 def test_the_same_rows_are_late_as_on_one_loop(tmp_path, blocks):

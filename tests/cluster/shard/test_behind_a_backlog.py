@@ -8,6 +8,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cluster.exchange import block_reader
+from streamweave_lab.cluster.messages import Orders
 from streamweave_lab.errors import StateError
 from tests.cluster.shard.test_at_rest import INBOX, counting, quickly, working  # noqa: F401 - a fixture
 from tests.waiting import until
@@ -23,6 +24,24 @@ def test_a_few_items_still_arrive_and_are_confirmed_while_the_store_has_a_backlo
             assert worker.host.reader.listing.has_backlog
 
     asyncio.run(main())
+
+
+def test_items_arrive_while_the_coordinator_says_that_the_sources_have_a_backlog(tmp_path):
+    async def main():
+        async with working(counting(), sw.SqliteStore(tmp_path / "state.db"), every=None) as worker:
+            assert not worker.host.reader.has_backlog
+            worker.host.follow(Orders(1, has_backlog=True, is_begun=True))
+            assert worker.host.reader.has_backlog
+            INBOX.extend(range(3))
+            await until(lambda: worker.arrived() == 3)
+
+    asyncio.run(main())
+
+
+def test_a_listing_sums_up_the_blocks_of_a_sender_without_those_for_stopped_receivers():
+    listing = block_reader.Listing("9 1 0 5 edge\n4 2 0 7 edge\n2 3 0 1 edge\n1 1 1 8 edge", "3 edge", None)
+    reading = listing.readings(0, ())["edge"]
+    assert (reading.unread, reading.blocks) == (12, {0: (4, 9)})
 
 
 def plans_kept_by(url):
