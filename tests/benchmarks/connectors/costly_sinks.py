@@ -1,6 +1,7 @@
 """What `newest=` with `delete=` costs a table sink, and what 5,000 interleaved partitions cost a file sink.
 
-All times are processor time of whole runs, and the best of the rounds counts. PostgreSQL's server is not counted.
+All times are processor time of `run_to_end()`, and each figure is the median of its rounds. PostgreSQL's server is not
+counted. Finishing a file takes milliseconds, so a row costs more if there are fewer rows for each partition.
 The changes have 20,000 keys, are up to 20 s out of order, and every tenth is a deletion.
 """
 
@@ -11,7 +12,6 @@ import sys
 import warnings
 from collections.abc import Callable
 from functools import partial
-from math import inf
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import process_time
@@ -23,10 +23,10 @@ import pyarrow.parquet as pq
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
-from tests.benchmarks.report import Result, alone, answer, sized, told
+from tests.benchmarks.report import Result, alone, answer, median, sized, told
 from tests.postgres import Server
 
-CHANGES = sized(200_000, quick=50_000)
+CHANGES = sized(100_000, quick=30_000)
 ROWS, PARTITIONS = sized(1_000_000, quick=500_000), 5000
 TABLES = f"{CHANGES:,} changes with newest= and delete=: times the processor time of the sink with only key="
 FILES = f"{ROWS:,} rows in {PARTITIONS:,} interleaved partitions"
@@ -64,47 +64,47 @@ def seconds(rows: Path, make_sink: MakeSink) -> float:
         return process_time() - began
 
 
-def _best(rows: Path, sinks: dict[str, MakeSink], rounds: int) -> dict[str, float]:
-    best = dict.fromkeys(sinks, inf)
-    for _ in range(rounds):
-        for name, make_sink in sinks.items():
-            best[name] = min(best[name], seconds(rows, make_sink))
-    return best
-
-
-def _tables(rows: Path, server: Server, rounds: int) -> dict[str, float]:
-    kinds = {
-        "SQLiteTable": lambda folder, **rule: c.SQLiteTable("out", folder / "shop.db", "items", key="id", **rule),
-        "PostgresTable": lambda _, **rule: c.PostgresTable("out", server.new_schema(), "items", key="id", **rule),
-    }
+def _tables(rows: Path, few_rows: Path) -> dict[str, float]:
     ratios = {}
-    for kind, make_sink in kinds.items():
-        best = _best(rows, {name: partial(make_sink, **rule) for name, rule in RULES.items()}, rounds)
-        plain = best.pop("plain")
-        ratios |= {f"{kind}, {name}": each / plain for name, each in best.items()}
+    with Server() as server:
+        kinds = {
+            "SQLiteTable": lambda folder, **rule: c.SQLiteTable("out", folder / "shop.db", "items", key="id", **rule),
+            "PostgresTable": lambda _, **rule: c.PostgresTable("out", server.new_schema(), "items", key="id", **rule),
+        }
+        for kind, make_sink in kinds.items():
+            seconds(few_rows, make_sink)  # for the imports
+            costs = {name: seconds(rows, partial(make_sink, **rule)) for name, rule in RULES.items()}
+            plain = costs.pop("plain")
+            ratios |= {f"{kind}, {name}": cost / plain for name, cost in costs.items()}
     return ratios
 
 
-def _files(rows: Path, rounds: int) -> dict[str, float]:
-    def make_sink(kind: str, folder: Path) -> sw.Sink[Any]:
-        return getattr(c, kind)("out", folder / "out", partition_by="shop")
+def _files(rows: Path, few_rows: Path) -> dict[str, float]:
+    costs = {}
+    for kind in (c.ParquetFile, c.CSVFile, c.JSONLinesFile):
+        make_sink = partial(_partitioned, kind)
+        seconds(few_rows, make_sink)
+        costs[kind.__name__] = seconds(rows, make_sink) / ROWS * 1e6
+    return costs
 
-    sinks = {kind: partial(make_sink, kind) for kind in ("ParquetFile", "CSVFile", "JSONLinesFile")}
-    return {kind: each / ROWS * 1e6 for kind, each in _best(rows, sinks, rounds).items()}
+
+def _partitioned(kind: Callable[..., sw.Sink[Any]], folder: Path) -> sw.Sink[Any]:
+    return kind("out", folder / "out", partition_by="shop")
 
 
 def measure(rounds: int) -> list[Result]:
-    """Measure in a process of its own."""
-    told("costly_sinks")
-    found = alone("costly_sinks", rounds)
-    return [
-        *(Result(TABLES, name, ratio, "×", 2) for name, ratio in found["tables"].items()),
-        *(Result(FILES, name, cost, "µs a row", 20) for name, cost in found["files"].items()),
-    ]
+    """Measure each round in a process of its own."""
+    results = []
+    for part, group, unit, bar in (("tables", TABLES, "×", 2), ("files", FILES, "µs a row", 20)):
+        told(f"costly_sinks: {part}")
+        found = [alone("costly_sinks", part) for _ in range(rounds)]
+        results += [Result(group, name, median([each[name] for each in found]), unit, bar) for name in found[0]]
+    return results
 
 
 if __name__ == "__main__":
-    with TemporaryDirectory() as scratch, Server() as postgres:
-        write_rows(changes := Path(scratch, "changes.parquet"), CHANGES)
-        write_rows(many := Path(scratch, "many.parquet"), ROWS)
-        answer({"tables": _tables(changes, postgres, int(sys.argv[1])), "files": _files(many, int(sys.argv[1]))})
+    work, count = {"tables": (_tables, CHANGES), "files": (_files, ROWS)}[sys.argv[1]]
+    with TemporaryDirectory() as scratch:
+        write_rows(many := Path(scratch, "many.parquet"), count)
+        write_rows(few := Path(scratch, "few.parquet"), 10)
+        answer(work(many, few))

@@ -13,6 +13,7 @@ import os
 from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import lru_cache
 from itertools import chain, islice
 from math import inf
 from operator import itemgetter
@@ -44,6 +45,8 @@ _HOLD_SECONDS = 1.0
 _HOLD_BYTES = 1 << 25
 _BYTES_OF_A_PIECE = 200
 """The memory that a held piece needs besides its rows."""
+_BUFFER_BYTES = 8192
+"""Without a given size, `open` asks the system whether the file is a terminal."""
 
 _Writes = list[tuple[Piece, bytes]]
 
@@ -57,6 +60,8 @@ class PartitionJournal(LockedSpools):
         super().__init__(sink, destination)
         self._parts = destination.parts
         self._keys = destination.keys
+        self._spool = lru_cache(maxsize=16_384)(self._spools.spool)
+        """Returns the path of a spool. Making one costs as much as opening it."""
         self._full: deque[int] = deque()
         """The spools that must become files."""
         self._unsynced: dict[int, bool] = {}
@@ -207,10 +212,10 @@ class PartitionJournal(LockedSpools):
         """Open each spool once, and write its pieces, which follow each other."""
         with explain_errors(self._spools.path, "written"):
             for number, own in grouped((write[0].number, write) for write in writes).items():
-                path, (first, _) = self._spools.spool(self._writer, number), own[0]
+                path, (first, _) = self._spool(self._writer, number), own[0]
                 if not first.offset:
                     add_line(path.with_suffix(".note"), [first.key], is_durable=False)
-                with path.open("r+b" if first.offset else "wb") as spool:
+                with path.open("r+b" if first.offset else "wb", buffering=_BUFFER_BYTES) as spool:
                     spool.seek(first.offset)
                     spool.writelines(map(itemgetter(1), own))
                 self._note_unsynced(number, is_new=not first.offset)

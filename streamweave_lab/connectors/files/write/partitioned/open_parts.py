@@ -82,16 +82,18 @@ class OpenParts:
         """Divide rows into pieces, each with its part afterwards and its bytes. Nothing changes before `accept`."""
         found = []
         for key, (indexes, own_rows) in rows_by_key(rows).items():
-            part = Part(**vars(self.by_key[key])) if key in self.by_key else Part(0)
+            part = self.by_key[key].copy() if key in self.by_key else Part(0)
             start = 0
             while start < len(indexes):
                 offset = part.size
                 end, is_full, data = part.fill(own_rows, start, self._limits, now)
-                found.append((indexes[start], key, part, offset, end - start, is_full, data))
-                start, part = end, Part(0)
+                found.append((int(indexes[start]), key, part, offset, end - start, is_full, data))
+                start = end
+                if is_full:
+                    part = Part(0)
         plan = {}
         number = self.next_number
-        for _, key, part, offset, count, is_full, data in sorted(found, key=lambda each: each[0]):
+        for _, key, part, offset, count, is_full, data in sorted(found, key=itemgetter(0)):
             if not part.number:
                 part.number = number
                 number += 1

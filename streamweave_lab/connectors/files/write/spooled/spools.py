@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from functools import partial
 from math import ceil, inf
 from pathlib import Path
-from typing import IO, Any, NamedTuple, Protocol
+from typing import IO, Any, NamedTuple, Protocol, cast
 from uuid import uuid4
 
 from msgspec import msgpack
@@ -104,22 +104,26 @@ class Part:
 
     def fill(self, rows: Sequence[bytes], start: int, limits: Limits, now: float) -> tuple[int, bool, bytes]:
         """Like `add_fitting`, but also return the bytes of those rows."""
-        if not start and (data := self._add_joined(rows, limits, now)) is not None:
+        if not start and (data := self._add_all(rows, limits, now)) is not None:
             return len(rows), False, data
         end, is_full = self.add_fitting(rows, start, limits, now)
         return end, is_full, b"".join(rows[start:end])
 
-    def _add_joined(self, rows: object, limits: Limits, now: float) -> bytes | None:
-        """Count rows that are still joined, and return their bytes, if they do not fill the file. Otherwise None."""
-        if not isinstance(rows, JoinedRows) or not isinstance(rows.joined, bytes):
-            return None
-        if self.size + len(rows.joined) > (limits.size or inf) or self.rows + len(rows) >= (limits.rows or inf):
+    def _add_all(self, rows: Sequence[bytes], limits: Limits, now: float) -> bytes | None:
+        """Count all rows at once, and return their bytes, if they do not fill the file. Otherwise None."""
+        is_joined = type(rows) is JoinedRows and isinstance(rows.joined, bytes)
+        data: bytes = cast("Any", rows).joined if is_joined else b"".join(rows)
+        size, count = self.size + len(data), self.rows + len(rows)
+        if size > (limits.size or inf) or count >= (limits.rows or inf):
             return None
         if not self.rows:
             self.since = now
-        self.size += len(rows.joined)
-        self.rows += len(rows)
-        return rows.joined
+        self.size, self.rows = size, count
+        return data
+
+    def copy(self) -> Part:
+        """Return an equal part, much more quickly than `dataclasses.replace`."""
+        return Part(self.number, self.size, self.rows, self.since, self.checksum)
 
     def add_fitting(self, rows: Sequence[bytes], start: int, limits: Limits, now: float) -> tuple[int, bool]:
         """Count the rows from the index `start` that fit. Return the index after them, and whether the file is full."""
