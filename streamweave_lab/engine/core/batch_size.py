@@ -17,7 +17,7 @@ LARGEST_OF_COLUMNS = 32_768
 """The largest batch, in rows, for nodes that work on NumPy columns."""
 TURN_SECONDS = 0.001
 """How long the items of one turn may take, in addition to the fixed cost of a turn."""
-MADE_IN_A_TURN = 1536
+MADE_IN_A_TURN = 3072
 """About so many new small items are still in the processor's cache when the next node takes them."""
 
 _DECAY = 0.9

@@ -65,7 +65,7 @@ def test_a_flat_map_makes_only_as_many_items_in_a_turn_as_stay_in_the_cache() ->
     recorded = Recorded("recorded")
     dozens = Replay("n", range(5_000)) >> FlatMap("dozens", lambda n: range(12 * n, 12 * n + 12))
     run_adapting(Graph("dozens", dozens >> recorded >> Count("c")))
-    assert max(recorded.sizes) == 1536
+    assert max(recorded.sizes) == 3072
     assert [item for batch in recorded.batches for item in batch.items] == list(range(60_000))
 
 
