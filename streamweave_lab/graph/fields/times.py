@@ -15,6 +15,7 @@ The function that is made here carries up to three attributes for the engine:
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import date, datetime, time, timedelta, tzinfo
 from math import isfinite
 from typing import Any, NamedTuple
@@ -26,7 +27,7 @@ from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import function_of
 from streamweave_lab.graph.fields.picking import Names, expression_of, picker
 from streamweave_lab.graph.items.event_time import seconds_since, time_of_text, to_seconds
-from streamweave_lab.graph.values.time_parser import parse_clock
+from streamweave_lab.graph.values.time_parser import from_iso, parse_clock
 from streamweave_lab.showing import show
 
 Zone = str | tzinfo
@@ -154,8 +155,12 @@ def _in_zone(read: Callable[[Any], Any], zone: tzinfo | None, *, has_parts: bool
 
     def at_once(items: list[Any]) -> list[float]:
         values = [read(item) for item in items]
-        if {float, int}.issuperset(map(type, values)) and isfinite(sum(values, 0.0)):
+        kinds = set(map(type, values))
+        if kinds <= {float, int} and isfinite(sum(values, 0.0)):
             return values
+        if kinds == {str}:
+            with suppress(ValueError):  # `seconds_of` knows further forms
+                values = [*map(from_iso, values)]
         is_local = fixed is not None and bool(values) and getattr(values[0], "tzinfo", None) is None
         seconds = seconds_since(epoch if is_local else UTC_EPOCH, values)
         # That shortcut gives None unless all values are datetimes of the same kind.

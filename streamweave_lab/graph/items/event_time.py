@@ -117,6 +117,9 @@ def seconds_since(epoch: datetime, values: list[Any]) -> list[float] | None:
     """Return the seconds since `epoch` of all values; None unless all are datetimes, with a zone if `epoch` has one."""
     if set(map(type, values)) != {datetime}:
         return None
+    zone = values[0].tzinfo
+    if epoch.tzinfo is not None and _has_fixed_offset(zone):
+        epoch = epoch.astimezone(zone)  # times with the same object as their zone are subtracted much more quickly
     try:
         sample = values[:32]
         if len(set(map(id, sample))) > len(sample) // 2:  # most values are different objects
@@ -132,6 +135,11 @@ def seconds_since(epoch: datetime, values: list[Any]) -> list[float] | None:
         return converted
     except TypeError:  # only one of a value and `epoch` has a zone
         return None
+
+
+def _has_fixed_offset(zone: Any) -> bool:
+    is_standard = type(zone).__module__ in ("datetime", "zoneinfo")  # another class may not answer without a date
+    return is_standard and zone.utcoffset(None) is not None
 
 
 def too_far_ahead(time: float, now: float, ahead: float) -> ValueError:

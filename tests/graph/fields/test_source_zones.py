@@ -10,6 +10,7 @@ from dateutil.relativedelta import relativedelta
 
 import streamweave_lab as sw
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.fields.times import time_function
 from streamweave_lab.testing.loop import run_virtual
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*without a zone for UTC")
@@ -202,3 +203,13 @@ def test_a_number_in_a_finer_unit_is_refused_with_the_remedy(number, kind):
     assert "from_epoch(col('ts')): the time is outside the years 1 to 9999; give a finer time_unit" in str(
         failure.error
     )
+
+
+@pytest.mark.parametrize("zone", [UTC, ZoneInfo("UTC"), ZoneInfo("Etc/GMT-5"), ZoneInfo("Europe/Berlin")])
+@pytest.mark.parametrize("spelt", [lambda time: time, datetime.isoformat, lambda time: f" {time} "])
+def test_the_event_times_of_a_batch_are_those_of_its_items(zone, spelt):
+    seconds = [1_711_839_600.25 + 1800 * step for step in range(8)]  # Berlin's clocks change among them
+    times = [datetime.fromtimestamp(each, zone) for each in seconds]
+    times[-1] = times[-1].astimezone(ZoneInfo("Asia/Tokyo"))
+    at_once = time_function("source", "at", None).event_times_at_once
+    assert at_once([{"at": spelt(time)} for time in times]) == seconds
