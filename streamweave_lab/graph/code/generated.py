@@ -6,7 +6,9 @@ A few hot loops are faster if they are written out for their case, such as for a
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import lru_cache
 from pathlib import Path
+from types import CodeType
 from typing import Any, cast
 
 GENERATED = str(Path(__file__).with_name("<"))
@@ -20,6 +22,12 @@ def generated_function(name: str, source: str, names: Mapping[str, Any]) -> Call
     so profiles, tracebacks and messages do not take it for the user's.
     """
     namespace = {**names, "__name__": __name__}
-    file = f"{GENERATED}{name}>"
-    exec(compile(source, file, "exec"), namespace)  # noqa: S102 - the callers write it from numbers alone
-    return cast("Callable[..., Any]", namespace.pop(name))
+    exec(_compiled(name, source), namespace)  # noqa: S102 - the callers write it from numbers alone
+    function = namespace.pop(name)
+    function.__code__ = function.__code__.replace()  # its own copy, because Python adapts code to the values it meets
+    return cast("Callable[..., Any]", function)
+
+
+@lru_cache(maxsize=256)
+def _compiled(name: str, source: str) -> CodeType:
+    return compile(source, f"{GENERATED}{name}>", "exec")
