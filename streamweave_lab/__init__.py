@@ -41,9 +41,6 @@ from streamweave_lab.graph.quiet import Quiet
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.graph.supervision import Supervision
 from streamweave_lab.installation import VERSION as _VERSION
-from streamweave_lab.operators.contents.facts import Withheld
-from streamweave_lab.operators.windows.calendar import Calendar
-from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Sliding, Tumbling
 from streamweave_lab.tracebacks.hooks import shorten_tracebacks as _shorten_tracebacks
 from streamweave_lab.tracebacks.script_end import watch_script_end as _watch_script_end
 
@@ -134,7 +131,10 @@ if TYPE_CHECKING:
         top,
         transient,
     )
+    from streamweave_lab.operators.contents.facts import Withheld
+    from streamweave_lab.operators.windows.calendar import Calendar
     from streamweave_lab.operators.windows.folds.folds import Fold
+    from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Sliding, Tumbling
     from streamweave_lab.ops.logs.logs import Log
     from streamweave_lab.ops.logs.settings import Level, LogSettings, Profile
     from streamweave_lab.recording.reading import Record, read_record
@@ -291,7 +291,11 @@ __all__ = [
 ]
 
 
+_WINDOW_SIZES = ("Counting", "ProcessingTime", "Session", "Sliding", "Tumbling")
 _MODULES_OF_LAZY_NAMES = {
+    **dict.fromkeys(_WINDOW_SIZES, "streamweave_lab.operators.windows.sizes"),
+    "Calendar": "streamweave_lab.operators.windows.calendar",
+    "Withheld": "streamweave_lab.operators.contents.facts",
     "Chunk": "streamweave_lab.connector_base.splits.reader",
     "SplitReader": "streamweave_lab.connector_base.splits.reader",
     "SplitSource": "streamweave_lab.connector_base.splits.source",
@@ -323,7 +327,7 @@ _MODULES_OF_LAZY_NAMES = {
     "read_record": "streamweave_lab.recording.reading",
     "runs": "streamweave_lab.engine.registry",
 }
-"""The modules of names that are imported on first use, because drawing a graph does not need them."""
+"""The modules of names that are imported on first use, because many programs do not need them."""
 
 
 def __getattr__(name: str) -> Any:
