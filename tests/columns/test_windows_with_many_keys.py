@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from random import Random
 from typing import Any
 
@@ -261,6 +261,15 @@ def test_sliding_windows_refuse_numbers_after_texts_that_came_as_rows_or_columns
     driven.take([{"at": 1, "user": user, "x": "a"} for user in range(20)], as_columns=first)
     driven.take([{"at": 11, "user": user, "x": 1.5} for user in range(20)], as_columns=True)
     assert len(driven.sent["error"]) == 20
+
+
+@pytest.mark.parametrize("size", [sw.Session(gap=5), sw.Tumbling(seconds=5)])
+@pytest.mark.parametrize(("earlier", "refused"), [(2.0, 0), (timedelta(seconds=2), 20)])
+def test_a_mean_from_rows_is_packed_only_if_it_is_one_of_numbers(size: Any, earlier: Any, refused: int) -> None:
+    driven = Driven(sw.Window("w", {"mean": sw.mean("x")}, size, key="user"))
+    driven.take([{"at": 1, "user": user, "x": earlier} for user in range(20)], as_columns=False)
+    driven.take([{"at": 1, "user": user, "x": 1.0} for user in range(20)], as_columns=True)
+    assert (len(driven.sent["error"]), driven.window._state.may_pack) == (refused, not refused)
 
 
 def test_results_before_1970_are_rows() -> None:
