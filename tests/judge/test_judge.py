@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from streamweave_lab.graph.values import casting
+from streamweave_lab.operators.combining.on_columns.held import HeldColumns
 from tests.examples import examples
 from tests.judge.cases import Case, draw_case
 from tests.judge.command import main
@@ -49,6 +50,17 @@ def test_small_files_really_travel_as_columns() -> None:
     for saved in ("as_parquet", "as_csv"):
         cases = (case for case in map(draw_case, range(500)) if case.mentions(rf"(?s)Window.*\nclean\n{saved}$"))
         assert any(judge(case, ("columns",))["columns"].columns == "always" for case in cases)
+
+
+@pytest.mark.parametrize("kind", ["IntervalJoin", "WindowJoin", "Enrich"])
+def test_small_joins_really_work_on_columns(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    senders = []
+    sending = HeldColumns.sending
+    monkeypatch.setattr(HeldColumns, "sending", lambda held, *rest: senders.append(held.node) or sending(held, *rest))
+    for case in (case for case in map(draw_case, range(500)) if case.mentions(rf"(?s){kind}[^\n]*flat.*\nclean\n")):
+        if judge(case, ("columns",))["columns"].outcome is Outcome.EQUAL and senders:
+            break
+    assert kind in {node.kind for node in senders}
 
 
 @pytest.mark.parametrize(

@@ -31,7 +31,7 @@ from streamweave_lab.engine.core.event_time import downtime
 from streamweave_lab.engine.core.event_time.item_watermarks import ItemWatermarks
 from streamweave_lab.engine.core.event_time.spared_cuts import may_spare_cuts, sorting_by_row
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
-from streamweave_lab.engine.core.event_time.stretches import Stretches, may_send_stretches
+from streamweave_lab.engine.core.event_time.stretches import stretches_of
 from streamweave_lab.engine.core.event_time.watermarks import Frontier, has_own_source, judge_by_row
 from streamweave_lab.engine.core.failures.clean_ups import CleanUps
 from streamweave_lab.engine.core.failures.restarts import Failing, Restarts, Supervisor
@@ -167,7 +167,7 @@ class Core(BarrierTracker):
         """Says which nodes get whole columns instead of rows."""
         self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]
         self._finish_wiring()
-        self._stretches = Stretches(self.sources) if batch_size and may_send_stretches(self.runners) else None
+        self._stretches = stretches_of(self)
 
         self._source_mask = (1 << len(self.sources)) - 1
         self._plain = sum(runner.bit for runner in self.runners if type(runner) is NodeRunner and len(runner.ins) == 1)

@@ -3,13 +3,16 @@
 from collections import Counter
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
+from itertools import groupby
 from random import Random
 
 import duckdb
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.connector_base.splits import in_splits
 from streamweave_lab.engine.core.event_time import stretches
 from streamweave_lab.operators.combining import waiting_columns
 from streamweave_lab.operators.combining.matching import buffering
@@ -288,3 +291,32 @@ def test_a_join_that_needs_rows_says_why(join, reason):
     status = graph_of(join, *tables(10)).run_to_end().status()
     assert not status.node("j").on_columns
     assert reason in status.node("rows0").columns_note
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_folder_of_short_files_has_the_same_late_items_as_on_rows(kind, tmp_path, monkeypatch):
+    monkeypatch.setattr(in_splits, "_STEPS_IN_A_POLL_OF_COLUMNS", 1)  # so that many polls are empty
+    left, right = tables(900)
+    for start in range(0, len(right), 300):
+        pq.write_table(right.slice(start, 300), tmp_path / f"{start:04}.parquet")
+
+    def late_items(second):
+        join = JOINS[kind]()
+        sources = sw.Replay("a", left, time="at", lag=5), second
+        paths = [source >> port for source, port in zip(sources, join.inputs.values(), strict=True)]
+        graph = sw.Graph("g", *paths, join >> sw.Count("out"), join.late >> sw.Collect("late"))
+        return graph.run_to_end()["late"].items
+
+    folder = sw.connectors.Parquet("b", tmp_path, time="at", lag=5)
+    assert late_items(folder) == on_rows(lambda: late_items(folder)) != []
+
+
+def test_a_source_of_a_deterministic_run_sends_single_batches_and_then_long_stretches():
+    def rows(side):
+        return pa.table({"at": [0] * 20_000, "side": [side] * 20_000})
+
+    merge = sw.Merge("merge")
+    graph = sw.Graph("g", *(sw.Replay(name, rows(name), time="at") >> merge for name in "ab"), merge >> sw.Collect("c"))
+    for run in graph.run_to_end(), on_rows(graph.run_to_end):
+        lengths = [len([*group]) for _, group in groupby(row["side"] for row in run["c"].items)]
+        assert lengths == [256] * 32 + [16_384 - 4096] * 2 + [20_000 - 16_384] * 2

@@ -8,9 +8,8 @@ from __future__ import annotations
 
 from typing import Any, cast
 
-from streamweave_lab.engine.core.event_time.spared_cuts import is_merge_or_join
+from streamweave_lab.engine.core.event_time.spared_cuts import holds_columns
 from streamweave_lab.engine.core.runners.source import Poller, SourceRunner
-from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.walks import sources_before, time_origins
 from streamweave_lab.operators.combining.holding import HoldingNode
 
@@ -29,7 +28,7 @@ class Abreast:
         self._meetings = [
             (cast(HoldingNode, runner.node), [runners[origin.name] for origin in time_origins(graph, name)])
             for name, runner in runners.items()
-            if is_merge_or_join(runner.node) and isinstance(runner.node, TakesColumns)
+            if holds_columns(runner.node)
             if any(each.name == source.node.name for each in sources_before(graph, name))
         ]
         """Each such node after the source, with the runners that make its watermarks."""

@@ -23,9 +23,9 @@ from streamweave_lab.engine.core.batch_size import LARGEST_OF_COLUMNS, TurnCost
 from streamweave_lab.engine.core.columns.abreast import Abreast
 from streamweave_lab.engine.core.columns.plan import ColumnsChannel, ports_with_columns
 from streamweave_lab.engine.core.columns.stamps import ColumnWatermarker
-from streamweave_lab.engine.core.event_time.spared_cuts import is_merge_or_join
+from streamweave_lab.engine.core.event_time.spared_cuts import holds_columns
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
-from streamweave_lab.engine.core.event_time.stretches import may_send_stretches, shows_how_streams_mix
+from streamweave_lab.engine.core.event_time.stretches import may_send_long_stretches, shows_how_streams_mix
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch
@@ -43,7 +43,7 @@ def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> Non
     """Prepare the nodes with these names for columns and larger batches. Call this after all are wired."""
     _keep_freed_memory()
     # A deterministic run has a fixed `core.batch_size`. It decides how streams mix, so it stays where that shows.
-    may_enlarge_fixed = may_send_stretches(runners) or not any(map(shows_how_streams_mix, runners))
+    may_enlarge_fixed = may_send_long_stretches(runners) or not any(map(shows_how_streams_mix, runners))
     for runner in runners:
         if runner.node.name not in names:
             continue
@@ -51,7 +51,7 @@ def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> Non
         if runner.core.batch_size and may_enlarge_fixed:
             runner.take_at_most(LARGEST_OF_COLUMNS)
         results = [channel for port in ports_with_columns(runner.node) for channel in runner.outs[port]]
-        if is_merge_or_join(runner.node) and all(type(each) is ColumnsChannel for each in results):
+        if holds_columns(runner.node) and all(type(each) is ColumnsChannel for each in results):
             cast(HoldingNode, runner.node)._columns_at_once = LARGEST_OF_COLUMNS
         if runner.facts.matches_keys and not runner.core.batch_size:
             runner.take_at_least(_FEWEST_IN_A_JOIN)

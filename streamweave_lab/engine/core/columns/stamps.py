@@ -26,7 +26,7 @@ import numpy as np
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.times import MarkedTimes, Times, event_seconds
 from streamweave_lab.columns.vector import Array
-from streamweave_lab.engine.core.event_time.spared_cuts import is_merge_or_join
+from streamweave_lab.engine.core.event_time.spared_cuts import holds_columns
 from streamweave_lab.engine.core.event_time.watermarks import Refuse, Watermarker
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.graph.batch import Batch, Watermark
@@ -58,7 +58,7 @@ class ColumnWatermarker(Watermarker):
         )
         self._source: OnColumns = source
         later = edges_with_times_of(core.graph.edges, source.name)
-        self._is_before_sorting = any(is_merge_or_join(edge.target.node) for edge in later)
+        self._is_before_sorting = any(holds_columns(edge.target.node) for edge in later)
 
     def stamp(self, items: Any, times: Any = None) -> Iterator[Batch | Watermark]:
         """Yield the batches and watermarks to send for `items`. The rows around an invalid time become a list."""

@@ -16,6 +16,7 @@ from streamweave_lab.engine.core.event_time.watermarks import gets_times_as_stam
 from streamweave_lab.graph.facts import HOOKS_WITHOUT_ITEMS, facts_of, overridden_hooks
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
+from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.graph.walks import edges_from_origins
 from streamweave_lab.operators.combining.holding import HoldingNode
@@ -40,17 +41,21 @@ def sorting_by_row(graph: Graph) -> set[str]:
     return {node.name for node in sorting if gets_times_as_stamped(node, graph, graph.nodes)} - pass_late_on
 
 
+def holds_columns(node: Node) -> bool:
+    """Return whether a node is a Merge, a Rolling or a join in which batches of columns can wait for the frontier."""
+    return _is_merge_or_join(node) and isinstance(node, TakesColumns)
+
+
 def _can_leap(node: Node) -> bool:
     """Return whether a node may take many steps at once."""
     if not overridden_hooks(node) <= HOOKS_WITHOUT_ITEMS:
         return False
-    if is_merge_or_join(node):  # whole batches then wait for one watermark, which a small hold cannot take
+    if _is_merge_or_join(node):  # whole batches then wait for one watermark, which a small hold cannot take
         return not facts_of(node).changes and cast(HoldingNode, node)._hold >= HoldingNode._hold
     return node.judges_rows
 
 
-def is_merge_or_join(node: Node) -> bool:
-    """Return whether a node sorts its items or matches them by key."""
+def _is_merge_or_join(node: Node) -> bool:
     facts = facts_of(node)
     return facts.sorts_columns or facts.matches_keys
 
@@ -65,7 +70,7 @@ def _do_branches_meet(graph: Graph) -> bool:
             continue
         sender, receiver = edge.source.node, edge.target.node
         arriving = sources[sender.name] or {sender.name}
-        goes_by_time = is_merge_or_join(receiver) and receiver.window_granularity
+        goes_by_time = _is_merge_or_join(receiver) and receiver.window_granularity
         # The results of a join are not in the order of time anyway.
         is_outer_join = facts_of(sender).matches_keys and (sender.name, receiver.name) in linked
         if arriving & sources[receiver.name] and not (goes_by_time or is_outer_join):

@@ -8,44 +8,68 @@ therefore sends a *stretch* of many items before the next one gets its turn: as 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
-from streamweave_lab.engine.core.event_time.spared_cuts import is_merge_or_join
+from streamweave_lab.engine.core.event_time.spared_cuts import holds_columns
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
+from streamweave_lab.graph.on_columns import GivesColumns
 from streamweave_lab.graph.walks import sources_before, time_origins
 
+if TYPE_CHECKING:
+    from streamweave_lab.engine.core.turns import Core
+
 _SHORT_INPUT = 4096
-"""So many items of each source go in single batches, so that small examples mix finely."""
+"""The first so many items of a source go in stretches of one batch, so that small examples mix finely."""
 _STRETCH = 16_384
+_MOST_EMPTY_POLLS = 1000
+"""A source of files needs some polls to open them. In virtual time, even the shortest wait would let the others end."""
 
 
 class Stretches:
     """Says for how long a source keeps the turn. Make it when the sources have their sizes of batches."""
 
-    def __init__(self, sources: Sequence[SourceRunner]) -> None:
-        self._batch_sizes = {source: source.limit for source in sources}
+    def __init__(self, sources: Sequence[SourceRunner], batch_size: int, *, may_be_long: bool) -> None:
+        self._limits = {source: source.limit for source in sources}
+        for source in sources:
+            if isinstance(source.node, GivesColumns):
+                source.poll_without_waiting(_MOST_EMPTY_POLLS)
+        self._batch_size = batch_size
+        self._may_be_long = may_be_long
         self._end = 0
         """The number of items of the present source at which its stretch ends."""
 
     def begin(self, source: SourceRunner) -> None:
         """Give a source the turn."""
-        sent = _items_read(source)
-        self._end = sent if sent < _SHORT_INPUT else (sent // _STRETCH + 1) * _STRETCH
-        if not self.goes_on(source):
-            source.take_at_most(source.core.batch_size or source.limit)
+        read = _items_read(source)
+        if self._may_be_long and read >= _SHORT_INPUT:
+            self._end = (read // _STRETCH + 1) * _STRETCH
+        elif isinstance(source.node, GivesColumns):  # its polls may be short, and differ between rows and columns
+            self._end = (read // self._batch_size + 1) * self._batch_size
+        else:
+            self._end = read
+        self.goes_on(source)
 
     def goes_on(self, source: SourceRunner) -> bool:
         """Return whether the source that has had the turn keeps it, and if so, size its next batch."""
         if (left := self._end - _items_read(source)) > 0:
-            source.take_at_most(min(left, self._batch_sizes[source]))
+            source.take_at_most(min(left, self._limits[source]))
         return left > 0
+
+
+def stretches_of(core: Core) -> Stretches | None:
+    """Return None unless the run is deterministic, and streams meet in a node that can hold columns."""
+    meet = any(len(each.ins) > 1 and holds_columns(each.node) for each in core.runners)
+    if core.batch_size is None or not meet:
+        return None
+    return Stretches(core.sources, core.batch_size, may_be_long=may_send_long_stretches(core.runners))
 
 
 def _items_read(source: SourceRunner) -> int:
     return source.items_out["out"] + source.errors
 
 
-def may_send_stretches(runners: Sequence[NodeRunner]) -> bool:
+def may_send_long_stretches(runners: Sequence[NodeRunner]) -> bool:
     """Return whether streams meet, and only at nodes that go by event time and can hold a stretch."""
     meetings = [runner for runner in runners if shows_how_streams_mix(runner) and not _has_one_join_before(runner)]
     return bool(meetings) and all(map(_sorts_separate_sources, meetings))
@@ -53,7 +77,7 @@ def may_send_stretches(runners: Sequence[NodeRunner]) -> bool:
 
 def _sorts_separate_sources(runner: NodeRunner) -> bool:
     core = runner.core
-    if not (core.spares_cuts and is_merge_or_join(runner.node) and runner.node.window_granularity):
+    if not (core.spares_cuts and holds_columns(runner.node) and runner.node.window_granularity):
         return False
     # The branches of one source mix by the size of its batches.
     senders = [core.runners[channel.sender].node for channel in runner.ins]

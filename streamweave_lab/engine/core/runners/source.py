@@ -75,6 +75,9 @@ class SourceRunner(StampingRunner):
             node.clock = core.held_clock
         self.wait_until: float | None = None
         """When to poll the source again; None if it may be polled now."""
+        self._empty_polls = 0
+        """How many polls in a row have brought no items."""
+        self._polls_without_waiting = 0
         self.stampers: list[StampingRunner] = [self]
         """The runners that may give its items event times: this one, and those of the SetTimes after it."""
         self._is_needed = True
@@ -169,6 +172,10 @@ class SourceRunner(StampingRunner):
             return IDLE
         return activity
 
+    def poll_without_waiting(self, polls: int) -> None:
+        """Poll again at once, up to so many times in a row, if the source is working and asks for no wait."""
+        self._polls_without_waiting = polls
+
     def has_input(self) -> bool:
         """Return whether there may be items now."""
         return self.wait_until is None and not self.finished
@@ -227,12 +234,15 @@ class SourceRunner(StampingRunner):
             self.is_flowing = True
             self._use_credit(refused)
         if isinstance(answer, _ITEM_LISTS) and len(answer):
+            self._empty_polls = 0
             self.deliver(answer[:] if self._copies_lists else answer)
             return len(answer) + refused
         if isinstance(answer, (Wait, *_ITEM_LISTS)):
             self.is_flowing = refused > 0
             self.requested_wait = seconds = answer.seconds if isinstance(answer, Wait) else self.empty_seconds
-            self._wait(seconds)
+            self._empty_polls += 1
+            if seconds or self._empty_polls > self._polls_without_waiting:
+                self._wait(seconds)
             for stamper in self.stampers:
                 stamper.note_empty_poll()
         elif answer is END:
