@@ -90,6 +90,7 @@ def test_a_window_over_the_routes_of_a_table_has_the_sums_and_late_items_of_a_li
     assert (results, late) == outcome(rows)
 
 
+@pytest.mark.parametrize("count", [10, 500])
 @pytest.mark.parametrize("form", ["plain", "large", "view", "dictionary", "huge dictionary"])
 @pytest.mark.parametrize(
     ("condition", "holds"),
@@ -101,8 +102,8 @@ def test_a_window_over_the_routes_of_a_table_has_the_sums_and_late_items_of_a_li
         (sw.col("user").is_null(), lambda user: user is None),
     ],
 )
-def test_many_different_texts_are_compared_as_python_does(form, condition, holds):
-    users = Random(1).choices([None, "", "2024-03-01 00:00:00", *(f"ü{n}" for n in range(500))], k=20_000)
+def test_few_and_many_different_texts_are_compared_as_python_does(count, form, condition, holds):
+    users = Random(1).choices([None, "", "2024-03-01 00:00:00", *(f"ü{n}" for n in range(count))], k=20_000)
     unused = [str(n) for n in range(100_000 * (form == "huge dictionary"))]
     column = pa.array(unused + users, {"large": pa.large_string(), "view": pa.string_view()}.get(form))
     column = (column.dictionary_encode() if "dictionary" in form else column)[len(unused) :]
