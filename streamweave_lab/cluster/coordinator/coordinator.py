@@ -376,14 +376,9 @@ class Coordinator:
             at_work = _LAST_ROUND_SECONDS if _is_near_end(self.status) else _ROUND_SECONDS
             longest = _IDLE_ROUND_SECONDS if self.roster.is_idle() else at_work
             pause = min(longest, _QUICK_ROUND_SECONDS + (self.last_round_at - self._ordered_at) / 6)
-            if self._is_far_from_end(orders):
-                pause = _IDLE_ROUND_SECONDS  # the Statuses of all shards would take a tenth of the workers' time
+            if orders.has_backlog and self.orders.wanted == "run":  # each Status takes time from the workers
+                pause = _IDLE_ROUND_SECONDS if _is_far_from_end(self.status) else at_work
             await self.rest(0 if has_grown(orders.credits, credits_by_edge(self.plan, self.status)) else pause)
-
-    def _is_far_from_end(self, orders: Orders) -> bool:
-        """Return whether the shards will work on a backlog for longer than a slow round."""
-        seconds_left = self.status.progress.seconds_left if self.status.progress else None
-        return orders.has_backlog and self.orders.wanted == "run" and (seconds_left or 0.0) > 2 * _IDLE_ROUND_SECONDS
 
     def _update_lifecycle(self) -> None:
         """Stop the run if a shard has failed; else call it running once all shards have started."""
@@ -573,3 +568,9 @@ def _is_near_end(status: Status) -> bool:
     if seconds_left is not None:
         return seconds_left < _ROUND_SECONDS
     return all(node.state == "ended" for node in status.nodes if node.role == "source")
+
+
+def _is_far_from_end(status: Status) -> bool:
+    """Return whether the sources are expected to outlast two slow rounds."""
+    seconds_left = status.progress.seconds_left if status.progress else None
+    return seconds_left is not None and seconds_left > 2 * _IDLE_ROUND_SECONDS
