@@ -16,7 +16,7 @@ from streamweave_lab.columns.groups import Groups
 from streamweave_lab.columns.vector import Array
 from streamweave_lab.operators.windows.on_columns.folding import picked, rows_by_group
 from streamweave_lab.operators.windows.on_columns.packed_keys import CHANGING, PackedKeys
-from streamweave_lab.operators.windows.on_columns.packing import Packed, Packing, split_stored, with_room
+from streamweave_lab.operators.windows.on_columns.packing import Packed, Packing, make_room, split_stored
 from streamweave_lab.operators.windows.open_windows import OpenWindow
 
 
@@ -64,7 +64,7 @@ class PackedPanes(PackedKeys):
         new_keys, first = picked(keys, new), len(self.keys)
         slots[new] = np.arange(first, first + len(new))
         with CHANGING:
-            self._matrix = with_room(self._matrix, first + len(new))
+            make_room(first + len(new), self._matrix)
             self._matrix[slots] = matrix
             self.keys += new_keys
             self.by_key.update(zip(new_keys, range(first, len(self.keys)), strict=True))

@@ -1,7 +1,7 @@
 """The open sessions of many keys as the rows of a matrix, with packed accumulators. None of them was sent.
 
 The value of a packed key in the state's dictionary is its *number*. Its sessions are consecutive rows, the earliest
-first. When they change, they are written anew after the last row; the gaps are closed when the matrix is full.
+first. When they change, they are written anew after the last row; gaps are closed when they fill half of it.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.on_columns.folding import members_of, picked
 from streamweave_lab.operators.windows.on_columns.packed_keys import CHANGING, PackedKeys
-from streamweave_lab.operators.windows.on_columns.packing import Packed, Packing, with_room
+from streamweave_lab.operators.windows.on_columns.packing import Packed, Packing, make_room
 from streamweave_lab.operators.windows.sessions.session_list import OpenSession
 from streamweave_lab.operators.windows.window_state import PANES_AT_ONCE, DuePanes
 
@@ -104,7 +104,8 @@ class PackedSessions(PackedKeys):
             self._counts[numbers[numbers >= 0]] = 0
             numbers[numbers < 0] = self._numbered(picked(keys, np.flatnonzero(numbers < 0)))
             if self._used + len(matrix) > len(self._matrix):
-                self._close_gaps(room=len(matrix))
+                self._close_gaps()
+                make_room(self._used + len(matrix), self._matrix, self._ends)
             rows = slice(self._used, self._used + len(matrix))
             self._matrix[rows], self._ends[rows] = matrix, matrix[:, END]
             self._matrix[rows, OWNER] = numbers[owners]
@@ -130,19 +131,24 @@ class PackedSessions(PackedKeys):
         free += range(first, self._numbers_used)
         numbers = free[len(free) - len(keys) :]
         del free[len(free) - len(keys) :]
-        arrays = self._keys, self._firsts, self._counts
-        self._keys, self._firsts, self._counts = (with_room(each, self._numbers_used) for each in arrays)
+        make_room(self._numbers_used, self._keys, self._firsts, self._counts)
         self._keys[numbers] = np.fromiter(keys, object, len(keys))
         self._counts[numbers] = 0
         self.by_key.update(zip(keys, numbers, strict=True))
         return numbers
 
-    def _close_gaps(self, room: int) -> None:
-        numbers = np.flatnonzero(self._counts[: self._numbers_used])
-        matrix, counts = self.sessions_of(numbers), self.counts_of(numbers)
-        self._firsts[numbers] = counts.cumsum() - counts
-        self._used = len(matrix)
-        self._matrix, self._ends = (with_room(each, len(matrix) + room) for each in (matrix, matrix[:, END]))
+    def _close_gaps(self) -> None:
+        """Move all sessions to the front, if half of the rows are gaps."""
+        is_session = ~np.isnan(self._ends[: self._used])
+        rows = np.flatnonzero(is_session)
+        if 2 * len(rows) >= self._used:
+            return
+        self._firsts[:] = (is_session.cumsum() - 1).take(self._firsts, mode="clip")
+        for start in range(0, len(rows), PANES_AT_ONCE):  # one large copy would need new memory, which is slow
+            part = rows[start : start + PANES_AT_ONCE]
+            self._matrix[start : start + len(part)] = self._matrix.take(part, 0)
+        self._ends[: len(rows)] = self._ends.take(rows)
+        self._used = len(rows)
 
     def removing(self, until: float) -> Iterator[tuple[list[Any], list[float], Array]]:
         """Remove the sessions that end by `until`. Yield their keys, ends and rows in parts, the earliest first."""

@@ -102,13 +102,14 @@ def split_stored(stored: list[Any]) -> tuple[Array, dict[int, Any]]:
     return np.array([each if type(each) is int else -1 for each in stored]), usual
 
 
-def with_room(rows: Array, length: int) -> Array:
-    """Return an array with at least so many rows: this one, or a copy with room for as many again."""
-    if length <= len(rows):
-        return rows
-    larger = np.empty((2 * length, *rows.shape[1:]), rows.dtype)
-    larger[: len(rows)] = rows
-    return larger
+def make_room(length: int, *arrays: Array) -> None:
+    """Enlarge arrays in place to at least so many rows. No view of them may exist.
+
+    The system moves a large one without copying it, which would block the loop.
+    """
+    for each in arrays:
+        if length > len(each):
+            each.resize((length + length // 8, *each.shape[1:]), refcheck=False)
 
 
 def _add_count(values: Values, counts: Array) -> None:

@@ -290,7 +290,7 @@ class SessionState(WindowState):
     def _pack_the_rest(self) -> bool:
         """Pack the few keys that are not, so that all sessions can leave as columns. Return whether that was done."""
         keys = self._deadline_by_key
-        if self.packed is None or len(keys) > min(PANES_AT_ONCE, self.packed.key_count):
+        if self.packed is None or len(keys) > min(4 * PANES_AT_ONCE, self.packed.key_count):
             return False
         if not all(isinstance(self._sessions[key], tuple) for key in keys) or not self.packed.try_to_pack([*keys]):
             return False
