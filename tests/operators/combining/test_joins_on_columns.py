@@ -5,19 +5,26 @@ from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from itertools import groupby
 from random import Random
+from zoneinfo import ZoneInfo
 
 import duckdb
+import numpy as np
+import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.columns.listed import listed
+from streamweave_lab.columns.times import Times
 from streamweave_lab.connector_base.splits import in_splits
 from streamweave_lab.engine.core.event_time import stretches
+from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.combining import waiting_columns
 from streamweave_lab.operators.combining.matching import buffering
 from streamweave_lab.operators.combining.on_columns import key_codes, ranges, windows
 from streamweave_lab.operators.contents.state_views import state_views_of
+from streamweave_lab.testing import Drive
 from tests.columns.test_same_as_rows import on_rows, written
 from tests.examples import examples
 
@@ -320,3 +327,78 @@ def test_a_source_of_a_deterministic_run_sends_single_batches_and_then_long_stre
     for run in graph.run_to_end(), on_rows(graph.run_to_end):
         lengths = [len([*group]) for _, group in groupby(row["side"] for row in run["c"].items)]
         assert lengths == [256] * 32 + [16_384 - 4096] * 2 + [20_000 - 16_384] * 2
+
+
+def test_sources_keep_short_turns_if_their_items_also_meet_by_arrival():
+    def source(side):
+        return sw.Replay(side, pa.table({"at": [0] * 5000, "side": [side] * 5000}), time="at")
+
+    a, b, merge, mixed = source("a"), source("b"), sw.Merge("merge"), sw.Collect("mixed")
+    run = sw.Graph("g", a >> merge, b >> merge, merge >> sw.Count("out"), a >> mixed, b >> mixed).run_to_end()
+    assert max(len([*group]) for _, group in groupby(row["side"] for row in run["mixed"].items)) == 256
+
+
+def given_columns(drive, port, count):
+    rows = [{"key": n % 7, "n": n} for n in range(count)]
+    drive.node._take_columns_on(port, listed(rows), Times(np.zeros(count)))
+
+
+@pytest.fixture
+def drive():
+    """A join that holds 1,000 rows as columns."""
+    drive = Drive(sw.IntervalJoin("j", on="key", within=(0, 60), flat=True))
+    drive.watermark_before = None
+    given_columns(drive, "left", 1000)
+    assert drive.node._held_columns is not None
+    return drive
+
+
+def test_a_join_keeps_its_columns_at_checkpoints_until_most_of_its_rows_are_old(drive):
+    for count in (100, 1200, 3000):
+        given_columns(drive, "left", count)
+        list(drive.node.prepare_snapshot())
+        assert drive.node._held_columns is not None
+    given_columns(drive, "left", 2000)
+    list(drive.node.prepare_snapshot())
+    assert drive.node._held_columns is None
+    assert len(drive.node.snapshot()["left"][0]) == drive.node.holds == 7300
+
+
+def test_a_join_goes_back_to_rows_for_a_trickle_and_to_columns_for_a_flood(drive):
+    for _ in range(10):
+        drive.batch([{"key": 0, "fee": 1}], times=[1.0], port="right")
+    assert drive.node._held_columns is not None
+    for _ in range(10):
+        drive.batch([{"key": 0, "fee": 1}], times=[1.0], port="right")
+    assert drive.node._held_columns is None
+    given_columns(drive, "left", 1000)
+    assert drive.node._held_columns is None
+    given_columns(drive, "left", 3000)
+    assert drive.node._held_columns is not None
+    assert len(drive.out["out"]) == 20 * (143 + 143 + 429)
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        [True, None],
+        [None, -(2**63)],
+        [float("nan"), -0.0, None],
+        ["é", None, ""],
+        [date(2024, 1, 1), None],
+        [None, datetime(2024, 1, 1, 2, 3, 4, 5)],
+        [datetime(2024, 10, 27, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Berlin")), None],
+        [None, None],
+    ],
+    ids=repr,
+)
+def test_the_column_of_python_rows_has_their_values(values):
+    assert written(listed([{"v": each} for each in values]).array("v").to_pylist()) == written(values)
+
+
+@pytest.mark.parametrize(
+    "values", [[1, 1.0], [2**63], [Decimal(1)], [BEGIN, datetime(2024, 1, 1)], [pd.Timestamp(1)]], ids=repr
+)
+def test_python_rows_have_no_column_that_would_change_a_value(values):
+    with pytest.raises(NeedsRows):
+        listed([{"v": each} for each in values]).array("v")

@@ -99,3 +99,10 @@ def test_a_table_does_not_fill_the_hold_by_running_ahead_of_a_list():
         deterministic=False
     )
     assert (len(run["out"].items), run["error"].items) == (75_000, [])
+
+
+def test_the_first_few_rows_of_a_started_run_do_not_turn_the_others_into_rows():
+    merge = sw.Merge("merge")
+    rows = sw.Replay("rows", pa.table({"at": range(20_000, 0, -1)}), time="at", lag=20_000)
+    run = sw.Graph("g", rows >> merge >> sw.Count("out")).run_to_end(deterministic=False)
+    assert (run["out"].count, run["out"]._rows_instead) == (20_000, 0)
