@@ -80,6 +80,11 @@ class TakesColumns(OnColumns):
     _stores_fields = False
     """Whether it keeps or writes all fields as Arrow arrays."""
 
+    @property
+    def _has_results_as_columns(self) -> bool:
+        """Whether it may send results of its own as columns by `out`. They stay so only for a sink that takes them."""
+        return False
+
     def _ports_with_columns(self) -> Collection[str]:
         """Return the ports by which it may send columns."""
         return ("out",) if facts_of(cast(Any, self)).passes_fields else ()

@@ -47,7 +47,7 @@ def notes(path: Any, **how: Any) -> dict[str, str]:
 def test_a_graph_with_names_runs_on_columns_without_being_asked(table_of: Any) -> None:
     run = sw.Graph("g", rows(table_of(FRAME)) >> valid() >> stats() >> sw.Collect("out")).run_to_end()
     assert [row["n"] for row in run["out"].items] == [50] * 4
-    assert [node.on_columns for node in run.status().nodes] == [True, True, True, False]
+    assert [node.on_columns for node in run.status().nodes] == [True] * 4
 
 
 def test_rows_begin_at_the_first_node_that_needs_them_and_later_nodes_say_so() -> None:

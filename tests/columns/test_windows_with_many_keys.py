@@ -9,12 +9,15 @@ from typing import Any
 
 import duckdb
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab import connectors
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.copied import ArrowBlock, copy_of
 from streamweave_lab.columns.times import Times
+from streamweave_lab.engine.core import turns
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.contents.state_views import count_rows, rows_of, state_views_of
@@ -307,3 +310,23 @@ def test_a_checkpoint_of_only_the_changes_has_the_keys_that_columns_have_changed
     assert [*table.everything()]
     driven.take([{"at": 2, "user": user} for user in range(20)], as_columns=True)
     assert table.touched == {*range(20)}
+
+
+@pytest.mark.parametrize("sink", ["CSVFile", "JSONLinesFile", "ParquetFile"])
+@pytest.mark.parametrize("size", [sw.Session(gap=0.7), sw.Tumbling("1min")])
+def test_a_file_of_results_is_the_same_as_on_rows(sink: str, size: Any, tmp_path: Any) -> None:
+    def contents(name: str) -> Any:
+        rows = sw.Replay("rows", pa.Table.from_pylist(events(Random(5))), time="at", lag=100)
+        window = sw.Window("w", {"n": sw.count(), "sum": sw.sum("n"), "std": sw.std("x")}, size, key=["user", "side"])
+        run = sw.Graph("g", rows >> window >> getattr(connectors, sink)("out", tmp_path / name)).run_to_end()
+        assert run.status().node("out").on_columns == (name == "columns")
+        return pq.read_table(tmp_path / name) if sink == "ParquetFile" else (tmp_path / name).read_text()
+
+    assert contents("columns") == on_rows(lambda: contents("rows"))
+
+
+@pytest.mark.parametrize("seed", range(200, 200 + examples(10)))
+def test_sessions_are_the_same_whether_or_not_the_source_cuts_at_each_gap(seed: int, monkeypatch: Any) -> None:
+    spared = outcome(random_graph(seed).run_to_end())
+    monkeypatch.setattr(turns, "may_spare_cuts", lambda *_: False)
+    assert spared == outcome(random_graph(seed).run_to_end())

@@ -482,12 +482,16 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Se
             return "an aggregate has a list instead of one name"
         return super()._fields_needed()
 
+    @property
+    def _has_results_as_columns(self) -> bool:
+        return self._has_kernel and self._options.fits_columns
+
     def _take_columns(self, columns: Any, times: Any) -> None:
         """Do with a batch of columns what `on_batch` does with rows. The imports are here as they load NumPy."""
         from streamweave_lab.operators.windows.on_columns.arrival_order import watch_columns
         from streamweave_lab.operators.windows.on_columns.taking import is_quicker_as_rows, take_columns
 
-        self._state.sends_columns = self._has_kernel and self._options.fits_columns
+        self._state.sends_columns = self._has_results_as_columns
         if not self._has_kernel or is_quicker_as_rows(self._state, len(columns)):
             self._state.needed_rows.give(self, columns, times)
             return

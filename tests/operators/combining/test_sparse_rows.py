@@ -59,7 +59,8 @@ class Watching(sw.Merge):
 
 
 @pytest.mark.parametrize(
-    "node", [sw.Merge("node", hold=10), Watching("node"), sw.Window("node", sw.count(), sw.Session(gap=5))]
+    "node",
+    [sw.Merge("node", hold=10), Watching("node"), sw.Window("node", sw.count(), sw.Session(gap=5), allowed_lateness=5)],
 )
 def test_a_node_that_needs_every_step_keeps_all_cuts(node):
     assert not may_spare_cuts(sw.Graph("g", source(0) >> node >> sw.Count("out")), ["node"])

@@ -63,7 +63,7 @@ class ColumnPlan:
             sender = self._nodes[edge.source.node.name]
             receiver = self._nodes[edge.target.node.name]
             self._senders[receiver.name].append(sender)
-            if edge.source.name in ports_with_columns(sender):
+            if self._may_have_columns(edge):
                 self._receivers[sender.name].append(receiver)
         self.on_columns: set[str] = set()
         """The nodes that give or take columns."""
@@ -81,8 +81,15 @@ class ColumnPlan:
         """Return the class for the channel of an edge."""
         if edge.source.node.name not in self.on_columns:
             return Channel
-        has_columns = edge.source.name in ports_with_columns(self._nodes[edge.source.node.name])
-        return ColumnsChannel if has_columns and edge.target.node.name in self.on_columns else RowsChannel
+        has_columns = self._may_have_columns(edge) and edge.target.node.name in self.on_columns
+        return ColumnsChannel if has_columns else RowsChannel
+
+    def _may_have_columns(self, edge: Edge) -> bool:
+        """Return whether the sender may put columns on an edge. Rows of a window's results need no note or advice."""
+        sender, receiver = self._nodes[edge.source.node.name], self._nodes[edge.target.node.name]
+        if isinstance(sender, TakesColumns) and sender._has_results_as_columns and edge.source.name == "out":
+            return isinstance(receiver, Sink) and not isinstance(self._fields_needed(receiver), str)
+        return edge.source.name in ports_with_columns(sender)
 
     def notes(self) -> dict[str, str]:
         """Return by node where rows begin, and why, in sentences. From any thread."""
@@ -137,8 +144,7 @@ class ColumnPlan:
 
     def _needed_behind(self, edge: Edge, needed_by_sender: frozenset[str] | str) -> Any:
         """Return the `_fields_needed` of the receiver of an edge; STOP if the edge cannot have columns."""
-        sender = self._nodes[edge.source.node.name]
-        has_columns = not isinstance(needed_by_sender, str) and edge.source.name in ports_with_columns(sender)
+        has_columns = not isinstance(needed_by_sender, str) and self._may_have_columns(edge)
         return self._fields_needed(self._nodes[edge.target.node.name], edge.target.name) if has_columns else STOP
 
     def _fields_read(self, source: Node, takers: dict[str, frozenset[str]]) -> frozenset[str]:

@@ -1,8 +1,8 @@
 """Decide whether sources may leave out the cuts that make no item late.
 
 A source cuts its batch wherever the watermark passes a step of some node, so rows that are seconds apart travel alone.
-But a Merge, a join or a tumbling window gives the same results if it takes many steps at once. It needs the exact
-watermark only before an item that is behind it. In a graph of such nodes, sources cut only there.
+But a Merge, a join, a session or a tumbling window gives the same results if it takes many steps at once. It needs the
+exact watermark only before an item that is behind it. In a graph of such nodes, sources cut only there.
 """
 
 from __future__ import annotations
@@ -20,6 +20,8 @@ from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.graph.walks import edges_from_origins
 from streamweave_lab.operators.combining.holding import HoldingNode
+from streamweave_lab.operators.windows.late_rule import late_rule_of
+from streamweave_lab.operators.windows.sizes import Session
 
 
 def may_spare_cuts(graph: Graph, needing: Collection[str]) -> bool:
@@ -52,7 +54,8 @@ def _can_leap(node: Node) -> bool:
         return False
     if _is_merge_or_join(node):  # whole batches then wait for one watermark, which a small hold cannot take
         return not facts_of(node).changes and cast(HoldingNode, node)._hold >= HoldingNode._hold
-    return node.judges_rows
+    rule = late_rule_of(node)
+    return node.judges_rows or (rule is not None and isinstance(rule.size, Session) and not rule.allowed_lateness)
 
 
 def _is_merge_or_join(node: Node) -> bool:
