@@ -66,6 +66,8 @@ class DestinationSink(Sink[Any], Committing):
     """Whether the destination's `check` is called in a resumed run too."""
     _driver: Driver
     _handover: Handover | None = None
+    _gets_rows_again = True
+    """False if a source before it cannot send its items again after a crash. The engine sets it."""
     _is_restarting = False
     """True during a restart after an error: `restart_from`, `closed`, `opened`, `restore`. The driver is kept."""
     _stays_open: bool

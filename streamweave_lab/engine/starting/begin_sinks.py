@@ -62,6 +62,8 @@ class StartSteps:
         self._goes_far = resume is not None and _goes_far(resume)
         for runner in self.sinks:
             name, driver = runner.node.name, runner.take_driver()  # this creates the driver
+            sources = _sources_of(core, runner)
+            runner.node._gets_rows_again = all(each.source._goes_back() for each in sources)
             handover = runner.node._handover  # set if the sink takes over what other writers of it have left
             if resume is not None:
                 place = former_place(runner.node, resume.kept[name].marks) if name in resume.kept else ""
@@ -73,7 +75,6 @@ class StartSteps:
                 self.beginnings.append(Step(name, driver, handover.finish))
             self.checks.append(Step(name, driver, driver.check))
             if resume is not None and driver.is_resumed:
-                sources = _sources_of(core, runner)
                 if runner.node._removes_rows() and driver.cuts_output:
                     self._plan_questions(sources, resume)
                 self.undoings.append(Step(name, driver, partial(self._go_back, driver, sources, resume)))

@@ -35,8 +35,19 @@ _ALIGNMENT = 16
 _GC_HEADER_BYTES = 16
 _ATTRIBUTES_BYTES = 56
 """About what an object without slots needs for the references to its attributes."""
+
+
+def _arrow_bytes(value: Any) -> int:
+    """Count only its own part of the buffers. Each of the many slices of a replayed table refers to all of it."""
+    try:
+        size: int = value.nbytes
+    except (TypeError, NotImplementedError):  # some versions of Arrow cannot say that for views of texts
+        size = value.get_total_buffer_size()
+    return size
+
+
 _NATIVE_BYTES: dict[tuple[str, str], Callable[[Any], int]] = {
-    ("pyarrow", "get_total_buffer_size"): lambda value: value.get_total_buffer_size(),
+    ("pyarrow", "get_total_buffer_size"): _arrow_bytes,
     ("_datasketches", "get_total_weight"): lambda digest: 58 * digest.k,  # as measured
     ("polars", "estimated_size"): lambda table: table.estimated_size(),
 }

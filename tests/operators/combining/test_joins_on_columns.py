@@ -25,6 +25,7 @@ from streamweave_lab.operators.combining.matching import buffering
 from streamweave_lab.operators.combining.on_columns import key_codes, ranges, windows
 from streamweave_lab.operators.contents.state_views import state_views_of
 from streamweave_lab.testing import Drive
+from streamweave_lab.testing.loop import run_virtual
 from tests.columns.test_same_as_rows import on_rows, written
 from tests.examples import examples
 
@@ -402,3 +403,20 @@ def test_the_column_of_python_rows_has_their_values(values):
 def test_python_rows_have_no_column_that_would_change_a_value(values):
     with pytest.raises(NeedsRows):
         listed([{"v": each} for each in values]).array("v")
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_size_of_the_state_is_that_of_its_rows_and_not_of_the_replayed_table(kind):
+    n = np.arange(1_000_000)
+    table = pa.table({"at": n / 100, "key": n % 500})
+
+    async def main():
+        run = graph_of(JOINS[kind](), table, table, lag=100, into=sw.Count("out")).start()
+        await run.pause()
+        await run.step(items=60_000)
+        status = run.status().node("j")
+        await run.stop()
+        return status
+
+    status = run_virtual(main())
+    assert 30 < status.state_bytes / status.held < 400

@@ -4,7 +4,8 @@ As in `SpoolJournal`, rows go to their spools at once, and making files is a cho
 open only during a write, so any number of keys needs one open file.
 
 Opening a spool costs as much as many rows. So with many open parts, rows are *held* in memory for up to a second, and
-written as a chore. They are also written before a checkpoint is committed, and before a file is finished.
+written as a chore. They are also written before a checkpoint is committed, and before a file is finished. Rows that
+their source could not send again are never held, because a kill would lose them.
 """
 
 from __future__ import annotations
@@ -104,7 +105,8 @@ class PartitionJournal(LockedSpools):
         self._save_schema()
         plan = self._parts.plan(pending.rows, self._sink.clock.wall())
         writes = [(piece, data) for piece, (_, data) in plan.items()]
-        if self._held or max(len(plan), len(self._parts.by_key)) > _MANY_OPEN:
+        has_many_parts = max(len(plan), len(self._parts.by_key)) > _MANY_OPEN
+        if self._held or (has_many_parts and self._sink._gets_rows_again):
             self._hold(writes)
         else:
             self._write_all_or_none(writes)

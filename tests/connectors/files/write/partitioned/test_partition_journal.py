@@ -7,6 +7,7 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 
+import streamweave_lab as sw
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connectors import ArrowFile, CSVFile
 from streamweave_lab.connectors.files.write.partitioned import destination, journal, open_parts
@@ -348,3 +349,13 @@ def test_a_checkpoint_has_the_held_rows_even_if_their_first_write_has_failed(pat
 def test_a_stop_writes_the_held_rows(path, holding):
     holding.node.closed()
     assert written(path.parent) == {"a.jsonl": [0, 3, 5], "b.jsonl": [1, 4], "c.jsonl": [2]}
+
+
+@pytest.mark.parametrize(("form", "holds"), [(list, True), (iter, False)])
+def test_only_rows_that_their_source_can_send_again_are_held(form, holds, path, monkeypatch):
+    held = []
+    hold = journal.PartitionJournal._hold
+    monkeypatch.setattr(journal, "_MANY_OPEN", 2)
+    monkeypatch.setattr(journal.PartitionJournal, "_hold", lambda own, writes: held.append(1) or hold(own, writes))
+    sw.Graph("g", sw.Replay("rows", form(keyed("abc"))) >> by_k(path)).run_to_end()
+    assert (bool(held), written(path.parent)) == (holds, {"a.jsonl": [0], "b.jsonl": [1], "c.jsonl": [2]})
