@@ -18,20 +18,32 @@ def enrich(plan: Plan, left: Stream, right: Stream) -> Stream:
     def add_time(item: Item, entry: Item) -> Item:
         return {**item, "v": item["v"] + int(entry["t"])}  # not its value, because entries may have the same time
 
-    node = sw.Enrich(plan.name("enrich"), add_time, key="k", table_key="k", otherwise=dict)
+    def add_flat_time(row: Item) -> Item:
+        return item(row["t"], row["k"], row["v"] + int(row.get("t_right") or 0))
+
+    is_flat = _is_flat(plan)
+    options = {"flat": True} if is_flat else {"how": add_time, "otherwise": dict}
+    node = sw.Enrich(plan.name("enrich", is_flat), on="k", **options)
     plan.link(right, node.table)
     entries, enriched = by_key(right.rows), []
     for t, k, v in left.rows:
         newest = max((entry.t for entry in entries[k] if entry.t <= t), default=0)
         enriched.append(Row(t, k, v + int(newest)))
-    return plan.through(left, node, enriched)
+    results = plan.through(left, node, enriched)
+    return plan.mapped(results, add_flat_time) if is_flat else results
+
+
+def _is_flat(plan: Plan) -> bool:
+    """Two joins in three send flat rows, and so can work on columns."""
+    return len(plan.nodes) % 3 > 0
 
 
 def interval_join(plan: Plan, left: Stream, right: Stream) -> Stream:
     def time_of_pair(t: float, other: float) -> float | None:
         return max(t, other) if -1 <= ceil(other) - ceil(t) <= 2 else None
 
-    node = sw.IntervalJoin(plan.name("interval_join"), "k", "k", within=(1, 2))
+    is_flat = _is_flat(plan)
+    node = sw.IntervalJoin(plan.name("interval_join", is_flat), "k", "k", within=(1, 2), flat=is_flat)
     return _left_join(plan, node, left, right, time_of_pair, lambda t: ceil(t) + 2)
 
 
@@ -44,7 +56,8 @@ def window_join(plan: Plan, left: Stream, right: Stream) -> Stream:
     def time_of_pair(t: float, other: float) -> float | None:
         return last_instant(t) if t // size == other // size else None
 
-    node = sw.WindowJoin(plan.name("window_join", size), "k", "k", sw.Tumbling(seconds=size))
+    is_flat = _is_flat(plan)
+    node = sw.WindowJoin(plan.name("window_join", size, is_flat), "k", "k", sw.Tumbling(seconds=size), flat=is_flat)
     return _left_join(plan, node, left, right, time_of_pair, last_instant)
 
 
@@ -69,8 +82,15 @@ def _left_join(
         pairs += [paired(row, other) for other in partners]
         if not partners:
             alone.append(row._replace(t=time_alone(row.t)))
-    matched = plan.mapped(Stream([node.out], pairs), lambda pair: item(*paired(*map(row_of, pair))))
-    return matched + plan.mapped(Stream([node.left_only], alone), lambda each: {**each, "t": time_alone(each["t"])})
+    matched = plan.mapped(Stream([node.out], pairs), lambda result: item(*paired(*_sides_of(result))))
+    unmatched = Stream([node.left_only], alone)
+    return matched + plan.mapped(unmatched, lambda each: item(time_alone(each["t"]), each["k"], each["v"]))
+
+
+def _sides_of(result: Any) -> tuple[Row, ...]:
+    if isinstance(result, tuple):
+        return tuple(map(row_of, result))
+    return row_of(result), Row(result["t_right"], result["k"], result["v_right"])
 
 
 def zipped(plan: Plan) -> Stream:
