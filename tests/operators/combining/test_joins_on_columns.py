@@ -321,13 +321,13 @@ def test_a_folder_of_short_files_has_the_same_late_items_as_on_rows(kind, tmp_pa
 
 def test_a_source_of_a_deterministic_run_sends_single_batches_and_then_long_stretches():
     def rows(side):
-        return pa.table({"at": [0] * 20_000, "side": [side] * 20_000})
+        return pa.table({"at": [0] * 35_000, "side": [side] * 35_000})
 
     merge = sw.Merge("merge")
     graph = sw.Graph("g", *(sw.Replay(name, rows(name), time="at") >> merge for name in "ab"), merge >> sw.Collect("c"))
     for run in graph.run_to_end(), on_rows(graph.run_to_end):
         lengths = [len([*group]) for _, group in groupby(row["side"] for row in run["c"].items)]
-        assert lengths == [256] * 32 + [16_384 - 4096] * 2 + [20_000 - 16_384] * 2
+        assert lengths == [256] * 8 + [32_768 - 1024] * 2 + [35_000 - 32_768] * 2
 
 
 def test_sources_keep_short_turns_if_their_items_also_meet_by_arrival():

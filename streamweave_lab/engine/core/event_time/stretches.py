@@ -19,9 +19,9 @@ from streamweave_lab.graph.walks import sources_before, time_origins
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.turns import Core
 
-_SHORT_INPUT = 4096
+_SHORT_INPUT = 1024
 """The first so many items of a source go in stretches of one batch, so that small examples mix finely."""
-_STRETCH = 16_384
+_STRETCH = 32_768
 _MOST_EMPTY_POLLS = 1000
 """A source of files needs some polls to open them. In virtual time, even the shortest wait would let the others end."""
 
