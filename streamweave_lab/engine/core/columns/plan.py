@@ -110,7 +110,8 @@ class ColumnPlan:
         if not takers or (makes_all_rows and all(facts_of(self._nodes[name]).is_quick for name in takers)):
             if is_table and refusals:
                 name, reason = next(iter(refusals.items()))
-                self._notes[source.name] = f"It gives rows, which {name} needs: {reason}."
+                needing = "the way to other shards" if self._nodes[name].hears_marks else name
+                self._notes[source.name] = f"It gives rows, which {needing} needs: {reason}."
             return
         named_time = named_time_of(source.time)
         fields = self._fields_read(source, takers)
