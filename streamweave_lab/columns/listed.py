@@ -46,10 +46,11 @@ def _cells(rows: Sequence[Any], names: Collection[str], indexes: Sequence[int]) 
 
 
 def _column(rows: Sequence[Any], names: Collection[Any], name: str) -> Any | None:
-    """Return a field as a plain Arrow array. Raises: NeedsRows if that would change one of its values."""
-    if name not in names:
-        return None
-    cells = [row.get(name) for row in rows]
+    return array_of_cells(name, [row.get(name) for row in rows]) if name in names else None
+
+
+def array_of_cells(name: str, cells: list[Any]) -> Any:
+    """Return Python values as a plain Arrow array. Raises: NeedsRows if that would change one of them."""
     kinds = set(map(type, cells))
     values = [each for each in cells if each is not None] if NoneType in kinds else cells
     if not values:

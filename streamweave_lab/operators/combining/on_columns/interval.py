@@ -13,7 +13,6 @@ from streamweave_lab.columns.vector import Array
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.combining.join import IntervalJoin
 from streamweave_lab.operators.combining.on_columns.entries import SideOfColumns
-from streamweave_lab.operators.combining.on_columns.exact_times import all_plus, count_allowed, count_too_early
 from streamweave_lab.operators.combining.on_columns.held import HeldColumns
 from streamweave_lab.operators.combining.on_columns.ranges import (
     MATCHED,
@@ -25,6 +24,7 @@ from streamweave_lab.operators.combining.on_columns.ranges import (
 )
 from streamweave_lab.operators.combining.waiting_columns import Run
 from streamweave_lab.operators.contents.state_views import StateView
+from streamweave_lab.operators.values.exact_time_arrays import all_plus, count_allowed, count_too_early
 
 _OTHER = {"left": "right", "right": "left"}
 

@@ -7,19 +7,17 @@ it, and a row when it iterates. Both have exactly the values that `RowMaker.make
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
-from contextlib import suppress
 from functools import cache, partial
 from operator import itemgetter
-from types import NoneType
 from typing import Any, NamedTuple
 
 import numpy as np
 import pyarrow as pa
 
-from streamweave_lab.columns.arrays import array_of_labels, from_numpy
+from streamweave_lab.columns.arrays import from_numpy
 from streamweave_lab.columns.batch import Block, Cells, Columns
+from streamweave_lab.columns.listed import array_of_cells
 from streamweave_lab.columns.times import Times
-from streamweave_lab.graph.on_columns import AllNeedRows
 from streamweave_lab.operators.windows.folds.result_rows import LATEST_QUICK_TIME, RowMaker, as_datetime
 from streamweave_lab.operators.windows.on_columns.packing import Packed
 from streamweave_lab.operators.windows.window_state import DuePanes, WindowOptions
@@ -87,19 +85,4 @@ def _array(columns: dict[str, _Column], name: str) -> Any | None:
         fractions, seconds = np.modf(np.array(values, float))  # rounded as `datetime.fromtimestamp` does it
         microseconds = seconds.astype(np.int64) * 10**6 + np.rint(fractions * 1e6).astype(np.int64)
         return from_numpy(microseconds, kind=pa.timestamp("us", "UTC"))
-    kinds = set(map(type, values))
-    if kinds == {NoneType}:
-        return pa.nulls(len(values))
-    if NoneType not in kinds:
-        return _full_array(name, values, kinds)
-    missing = np.array([value is None for value in values])
-    present = _full_array(name, [value for value in values if value is not None], kinds - {NoneType})
-    return present.take(from_numpy((~missing).cumsum() - 1, missing))
-
-
-def _full_array(name: str, values: list[Any], kinds: set[type]) -> Any:
-    if kinds not in ({bool}, {int}, {float}):
-        return array_of_labels(name, values)
-    with suppress(OverflowError):
-        return from_numpy(np.array(values, *kinds))
-    raise AllNeedRows(f"{name!r} has numbers of more than 63 bits")
+    return array_of_cells(name, values)

@@ -1,4 +1,4 @@
-"""The exact arithmetic of `values/exact_time.py`, for arrays of event times."""
+"""The exact arithmetic of `exact_time.py`, for NumPy arrays of event times."""
 
 from __future__ import annotations
 
