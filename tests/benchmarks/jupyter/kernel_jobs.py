@@ -54,10 +54,12 @@ def _answer_times(kernel: Kernel, job: str) -> tuple[list[float], list[float]]:
     """Return the seconds of cells and of clicks. A job that ends too soon begins again."""
     cells: list[float] = []
     clicks: list[float] = []
+    # not a wait: each round takes more samples
     while len(cells) < ANSWERS:
         told(f"kernel_jobs: {job}, answer {len(cells) + 1} of {ANSWERS}")
         kernel.cell(f"run = graph_of({job!r}, rows).start()")
         comm = kernel.value("console(run).model_id")
+        # not a wait: the pause is that of a person between a cell and a click
         while len(cells) < ANSWERS:
             cell = kernel.timed_cell()
             time.sleep(PAUSE)
