@@ -97,7 +97,7 @@ def _end_with(process: Any) -> None:
 
 
 async def _schedule(number: int, orders: Connection, address_pipe: TextIO) -> None:
-    """Run the scheduler. The keeper is told its address, that the workers are there, and that they may end."""
+    """Run the scheduler. Send the keeper its address, then "keep" once all workers run, and at last "end"."""
     from distributed import Scheduler
 
     async with Scheduler(port=0, **_configure_dask()) as scheduler:

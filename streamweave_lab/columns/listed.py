@@ -29,7 +29,7 @@ class ListBlock(Block):
 def listed(rows: Sequence[Any]) -> Columns:
     """Return some rows as a batch. Raises: NeedsRows unless all are dicts with the same fields in the same order."""
     if set(map(type, rows)) != {dict}:
-        raise AllNeedRows("some of its items are no dicts")
+        raise AllNeedRows("some of its items are not dicts")
     names, *others = set(map(tuple, rows))
     if others:
         raise AllNeedRows("its items have different fields")

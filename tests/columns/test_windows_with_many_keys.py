@@ -35,7 +35,7 @@ SIZES = (sw.Session(gap=3), sw.Session(gap=0.7), sw.Session(gap=40), sw.Tumbling
 
 @pytest.fixture(autouse=True)
 def small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let small batches take the ways of large ones."""
+    """Lower the thresholds, so that small batches reach the code for large ones."""
     monkeypatch.setattr(few_rows, "FEWEST_ROWS", 8)
     monkeypatch.setattr(placing, "_FEWEST_PACKED", 5)
     monkeypatch.setattr(window_state, "_FEWEST_PANES", 5)

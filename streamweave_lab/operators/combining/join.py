@@ -121,7 +121,7 @@ class _Join(BufferingJoin, HoldingNode, Outlet[P], HasTables, Divisible, WithSta
         return self._views_of_rows() if held is None else held.views()
 
     def _views_of_rows(self) -> Iterable[StateView]:
-        raise NotImplementedError
+        raise NotImplementedError  # each join defines it
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""

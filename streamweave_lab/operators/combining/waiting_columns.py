@@ -45,7 +45,7 @@ class Run:
         self.arrays = arrays
         self.seconds = arrays[0]
         self.index: Any = None
-        """What a join has worked out about the rows. The rest of a run keeps it when its first rows are taken."""
+        """A join's index of the rows by key. It stays valid when the first rows are taken."""
 
     def __len__(self) -> int:
         return len(self.seconds)

@@ -126,7 +126,7 @@ class DuePanes(NamedTuple):
 
 
 Due = DuePane | DuePanes | None
-"""What the generators of panes yield. None is a chance to pause."""
+"""The generators of panes yield this. They yield None where the caller may pause."""
 
 PANES_AT_ONCE = 1024
 """The most panes in a DuePanes. The edge may have to make their rows in one turn."""
@@ -168,7 +168,7 @@ class WindowState(ABC):
             )
         self.fold, self.make_result = self.choose_fold(options.how)
         self.may_pack = options.fits_packing
-        """Whether batches of columns may give it packed accumulators. It turns false if their values are no numbers."""
+        """Whether batches of columns may give it packed accumulators. Other values than numbers turn this off."""
         # Sliding windows may take the parts of a batch in later turns, or give them back, so their rows are whole.
         fields = None if isinstance(options.size, Sliding) else narrow_fields(options.how, options.key)
         self.needed_rows = NeededRows(fields)

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 FEWEST_ROWS = 96
 """A batch of columns costs about as much as so many rows, however short it is."""
 _SHORT_BATCHES_BORNE = 8
+"""Even a join that holds little keeps its columns through so many tiny batches."""
 _PATIENCE = 4
 """Once a batch has needed rows, later ones may too. So columns must then promise so many times the cost of moving."""
 
@@ -58,26 +59,26 @@ class BufferingJoin(JoiningNode, TakesColumns):
 
     def _take_rows(self, port: str, batch: Batch) -> None:
         """Process a batch while the node keeps rows."""
-        raise NotImplementedError
+        raise NotImplementedError  # each join defines it
 
     def _advance_rows(self, reached: float) -> None:
         """Do what `_advance_to` does, while the node keeps rows."""
-        raise NotImplementedError
+        raise NotImplementedError  # each join defines it
 
     def _new_held_columns(self, flat: FlatRows) -> HeldColumns[Any]:
-        raise NotImplementedError
+        raise NotImplementedError  # each join defines it
 
     def _entries(self) -> Iterator[Entry]:
         """Yield what the containers for rows have."""
-        raise NotImplementedError
+        raise NotImplementedError  # each join defines it
 
     def _keep_entries(self, entries: list[Entry]) -> None:
         """Add entries to those containers. They come in the order of their arrival."""
-        raise NotImplementedError
+        raise NotImplementedError  # each join defines it
 
     def _forget_rows(self) -> None:
         """Give the node empty containers for rows."""
-        raise NotImplementedError
+        raise NotImplementedError  # each join defines it
 
     # Hooks
 

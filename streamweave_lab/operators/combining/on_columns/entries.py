@@ -81,7 +81,7 @@ class _ColumnsView(StateView):
         self._entries = entries
 
     def _stored(self, entry: Entry) -> Any:
-        raise NotImplementedError
+        raise NotImplementedError  # each view defines it
 
     def is_empty(self) -> bool:
         """Return whether there are no entries."""

@@ -51,7 +51,7 @@ class HeldColumns(Generic[N]):
 
     def advancing(self, reached: float) -> Iterator[None]:
         """Send and forget what is due, now that nothing earlier than `reached` will be accepted."""
-        raise NotImplementedError
+        raise NotImplementedError  # each join defines it
 
     def views(self) -> Iterable[StateView]:
         """Return what users see of the rows that wait."""
