@@ -233,8 +233,16 @@ class _PolarsTable(ReplayedTable):
         if str(series.dtype) in ("Object", "Int128", "UInt128"):
             raise NeedsRows(f"{name!r} has the type {series.dtype}")
         # The column must match the rows, whose Python values have only microseconds.
-        has_nanoseconds = getattr(series.dtype, "time_unit", None) == "ns"
-        return (series.dt.cast_time_unit("us") if has_nanoseconds else series).to_arrow()
+        return (series.dt.cast_time_unit("us") if _counts_nanoseconds(series) else series).to_arrow()
+
+
+def _counts_nanoseconds(series: Any) -> bool:
+    return getattr(series.dtype, "time_unit", None) == "ns"
+
+
+def _has_nanoseconds(series: Any) -> bool:
+    """Return whether a column of Polars has a datetime or a duration that is no whole number of microseconds."""
+    return _counts_nanoseconds(series) and bool((series.to_physical() % 1000 != 0).any())
 
 
 def _arrow_cells(column: Any) -> list[Any]:
@@ -281,6 +289,12 @@ def table_in(owner: object, items: Any, time: object) -> ReplayedTable | None:
     if isinstance(time, str):
         items = _with_index_as_time(items, time)
     if is_instance_in(items, "polars", "DataFrame"):
+        for name in [column.name for column in items if _has_nanoseconds(column)]:
+            warnings.warn(
+                f"{owner} cuts the nanoseconds of {show(name)}, as Polars does when it makes Python values; to keep "
+                f"them, pass frame.to_arrow(), and to accept that, use pl.col({show(name)}).dt.cast_time_unit('us')",
+                stacklevel=3,
+            )
         return _PolarsTable(items)
     is_arrow = is_instance_in(items, "pyarrow", "Table") or is_instance_in(items, "pyarrow", "RecordBatch")
     if not is_arrow and not is_instance_in(items, "pandas", "DataFrame"):

@@ -33,6 +33,19 @@ def test_times_of_an_arrow_table_have_summer_time_in_any_year():
     assert run["all"].items == [repr({"at": each}) for each in (noon, None, noon)]
 
 
+@pytest.mark.parametrize("kind", [pl.Datetime("ns"), pl.Duration("ns")])
+def test_nanoseconds_of_polars_are_cut_with_a_warning_whose_remedies_work(kind):
+    def replayed(table):
+        return sw.Graph("g", sw.Replay("rows", table) >> sw.Collect("all")).run_to_end()["all"].items
+
+    frame = pl.DataFrame({"whole": [1000, None], "fine": [None, 1001]}).cast(kind)
+    with pytest.warns(UserWarning, match="cuts the nanoseconds of 'fine'") as caught:
+        assert replayed(frame) == frame.to_dicts()
+    assert len(caught) == 1
+    assert replayed(frame.with_columns(pl.col("fine").dt.cast_time_unit("us"))) == frame.to_dicts()
+    assert replayed(frame.to_arrow())[1]["fine"].value == 1001
+
+
 def test_columns_of_one_name_are_refused():
     with pytest.raises(sw.errors.GraphError, match="'a'"):
         sw.Replay("rows", pd.DataFrame([[1, 2]], columns=["a", "a"]))
