@@ -18,6 +18,7 @@ import multiprocessing
 import os
 import sys
 import threading
+import traceback
 from collections.abc import Sequence
 from contextlib import suppress
 from importlib import import_module
@@ -58,7 +59,11 @@ def main() -> None:
     keeper = _PROCESSES.Process(target=_keep_workers, args=(number, its_orders))
     keeper.start()
     _end_with(keeper)
-    asyncio.run(_schedule(number, orders, address_pipe))
+    try:
+        asyncio.run(_schedule(number, orders, address_pipe))
+    except Exception:
+        traceback.print_exc()
+        os._exit(1)  # a normal exit would wait for the keeper, which waits for this process
 
 
 def _import_for_good(modules: Sequence[str]) -> None:

@@ -76,8 +76,9 @@ def test_workers_have_the_modules_already_and_draw_different_random_numbers():
 
 @pytest.mark.systems
 @forked_workers()
-def test_a_worker_that_cannot_start_fails_the_start(monkeypatch):
-    monkeypatch.setenv("DASK_DISTRIBUTED__WORKER__PRELOAD", '["is_missing"]')
+@pytest.mark.parametrize("process", ["WORKER", "SCHEDULER"])
+def test_a_process_that_cannot_start_fails_the_start(monkeypatch, process):
+    monkeypatch.setenv(f"DASK_DISTRIBUTED__{process}__PRELOAD", '["is_missing"]')
     with closing(LocalWorkers(1)) as workers, pytest.raises(StreamweaveError, match="could not be started"):
         workers.address()
 
