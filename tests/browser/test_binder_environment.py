@@ -68,13 +68,13 @@ class Binder(Lab):
             shutil.copy(REPOSITORY / name, self.root / name)
 
     def _create_from(self, locked: list[str]) -> None:
-        """Install the locked packages. One that a mirror of conda-forge lacks comes from PyPI, in the same version."""
+        """Install the locked packages. A Python library that a mirror lacks comes from PyPI, in the same version."""
         lock = self._folder / "environment.lock"
         lock.write_text("\n".join(locked))
         try:
             self._step("micromamba", "create", "-y", "-p", self.prefix, "--file", lock)
         except AssertionError as failure:
-            if (lacking := re.search(r"status: 404 \[(\S+/noarch/(\S+)-(\S+)-\S+)\]", str(failure))) is None:
+            if (lacking := re.search(r"status: 404 \[(\S+/(\S+)-(\S+)-py\S+)\]", str(failure))) is None:
                 raise
             address, name, version = lacking.groups()
             shutil.rmtree(self.prefix, ignore_errors=True)

@@ -99,6 +99,8 @@ def ship(guest, bundle, cells, options=""):
     notebook = nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(cell) for cell in cells.split("# %%\n")])
     nbformat.write(notebook, bundle.with_name("shop.ipynb"))
     lab(bundle.parent, f"bundle shop.ipynb --to '{bundle.name}'")
+    manifest = bundle / "bundle.json"  # a bundle asks for the host's Python, and Debian may have only an older one
+    manifest.write_text(json.dumps(json.loads(manifest.read_text()) | {"python": PYTHON}))
     command = lab(bundle.parent, f"deploy systemd '{bundle.name}' {options}")
     for wheel in bundle.glob("wheels/*.whl"):
         shutil.copy(compiled(wheel), wheel)
