@@ -23,6 +23,10 @@ from streamweave_lab.connectors.sql.sqlite.journal import Journal
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explain_errors
 
+_CACHE_KIB = 32 * 1024
+"""With SQLite's own 2 MB, rows with scattered keys push the same pages to the log again and again."""
+_UNDO_IN_MEMORY_BYTES = 256 * 2**20
+"""Up to this size of a database, SQLite keeps in memory what it needs to undo a batch."""
 _last_to_begin: WeakValueDictionary[tuple[int, int, int], Transactions] = WeakValueDictionary()
 """The connection that has last begun a transaction, by (thread, device, inode)."""
 
@@ -39,6 +43,8 @@ class Transactions:
         self._table = table
         self._sink = sink
         self.db = connect(path, seconds=0.0, waits_for_disk=not every_batch)
+        self.db.execute(f"PRAGMA cache_size = -{_CACHE_KIB}")
+        self._temp_store = ""
         stat = path.stat()
         self._device = stat.st_dev
         self.inode = stat.st_ino
@@ -92,10 +98,22 @@ class Transactions:
         if self.every_batch and self._waits_for_disk:
             self.db.execute("PRAGMA synchronous = NORMAL")  # commits no longer wait for the disk
             self._waits_for_disk = False
+        self._choose_temp_store()
         self.db.execute("BEGIN IMMEDIATE")
         _last_to_begin[thread_and_file] = self
         self._has_begun = True
         return True
+
+    def _choose_temp_store(self) -> None:
+        """Choose where SQLite copies each page before a batch changes it. That is fixed for a whole transaction.
+
+        A file costs a third of the time of a table with a key. But a deletion of all rows may copy all pages.
+        """
+        (size,) = self.db.execute("SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").fetchone()
+        place = "MEMORY" if size <= _UNDO_IN_MEMORY_BYTES else "DEFAULT"
+        if place != self._temp_store:
+            self.db.execute(f"PRAGMA temp_store = {place}")
+            self._temp_store = place
 
     def commit(self) -> None:
         """Record the open transaction's rows in the journal, and commit it."""

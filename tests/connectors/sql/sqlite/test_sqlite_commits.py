@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from streamweave_lab.connectors.sql.sqlite import transactions
 from streamweave_lab.errors import StateError
 from tests.connectors.sql.sqlite.database import Database, disk_error
 from tests.messages import wording
@@ -39,6 +40,20 @@ def test_only_the_sync_of_a_checkpoint_waits_for_the_disk(file, disk, commit, st
     assert disk.steps() == start
     assert steps_of_a_checkpoint(writer, disk) == steps
     assert disk.waits == {0}, "the event loop waits for no lock"
+
+
+def test_only_a_small_database_keeps_in_memory_what_undoes_a_batch(tmp_path, monkeypatch):
+    monkeypatch.setattr(transactions, "_UNDO_IN_MEMORY_BYTES", 100_000)
+    opened = transactions.Transactions(tmp_path / "rows.db", "t", every_batch=False, sink="out")
+    places = []
+    for statement in ("CREATE TABLE t AS SELECT zeroblob(100000)", "DROP TABLE t"):
+        opened.begin()
+        places += opened.db.execute("PRAGMA temp_store").fetchone()
+        opened.db.execute(statement)
+        opened.commit()
+    opened.close()
+    in_memory, default = 2, 0
+    assert places == [in_memory, default]
 
 
 def test_a_sink_in_the_file_of_the_store_commits_each_batch(file, disk):
