@@ -22,7 +22,8 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.contents.state_views import count_rows, rows_of, state_views_of
 from streamweave_lab.operators.windows import window_state
-from streamweave_lab.operators.windows.on_columns import few_rows, packed_sessions, placing
+from streamweave_lab.operators.windows.on_columns import few_rows, packed_sessions, packed_slices, placing
+from streamweave_lab.operators.windows.slices import state as sliced_state
 from streamweave_lab.testing.loop import run_virtual
 from tests.columns.test_same_as_rows import on_rows, outcome, written
 from tests.examples import examples
@@ -41,6 +42,8 @@ def small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(window_state, "_FEWEST_PANES", 5)
     monkeypatch.setattr(window_state, "PANES_AT_ONCE", 32)
     monkeypatch.setattr(packed_sessions, "PANES_AT_ONCE", 8)
+    monkeypatch.setattr(packed_slices, "_KEYS_AT_ONCE", 16)
+    monkeypatch.setattr(sliced_state, "_FEWEST_PACKED_KEYS", 2)
 
 
 def events(dice: Random, length: int = 900) -> list[dict[str, Any]]:
@@ -239,6 +242,43 @@ def test_whole_numbers_that_no_float_holds_stay_exact(size: Any, fold: Any, as_c
     driven.take([{"at": 1, "user": user, "n": 0} for user in range(20)], as_columns=True)
     driven.advance(None)
     assert [row["value"] for row, _ in driven.sent["out"]] == [2**53 + 1] * 20
+
+
+@pytest.mark.parametrize("seed", range(examples(12)))
+def test_packed_slices_give_the_windows_of_duckdb_and_the_very_floats_of_rows(seed: int) -> None:
+    dice = Random(seed)
+    length, every = dice.choice(((60, 10), (50, 20)))
+    rows = [row | {"user": dice.randrange(40), "x": dice.choice((dice.random(), None))} for row in events(dice)]
+    how = {f"{make.__name__}_{name}": make(name) for name in "xn" for make in (sw.sum, sw.mean, sw.std, sw.min, sw.max)}
+    size = sw.Sliding(seconds=length, every=every)
+    packed, plain = (Driven(sw.Window("w", how | {"rows": sw.count()}, size, key="user")) for _ in range(2))
+    for start in range(0, len(rows), 100):
+        for each in packed, plain:
+            each.take(rows[start : start + 100], as_columns=each is packed)
+            each.advance(BEGIN + start * 0.3 + 30 * (seed % 2))  # with an odd seed, items come for merged slices
+    assert any(each.packed for each in packed.window._state._slices.all())
+    for each in packed, plain:
+        each.advance(None)
+    assert written(packed.sent["out"]) == written(plain.sent["out"])
+    if seed % 2:
+        return
+    with duckdb.connect(config={"threads": 1}) as database:
+        database.register("events", pa.Table.from_pylist(rows))
+        expected = database.execute(f"""
+            select coalesce(sum(x), 0), avg(x), stddev_samp(x), min(x), max(x), count(*)
+            from events join range({BEGIN - 100}, {BEGIN + 400}, {every}) as windows(start)
+            on "at" >= start and "at" < start + {length} group by start, "user" order by start, "user" """).fetchall()
+    results = sorted((row for row, _ in packed.sent["out"]), key=lambda row: (row["start"], row["user"]))
+    found = [value for row in results for name, value in row.items() if name.endswith(("_x", "rows"))]
+    assert found == pytest.approx([value for row in expected for value in row])
+
+
+def test_slices_whose_sum_no_float_holds_are_merged_exactly() -> None:
+    driven = Driven(sw.Window("w", {"total": sw.sum("n")}, sw.Sliding(seconds=20, every=10), key="user"))
+    for at, n in (1, 2**52), (11, 2**52 + 1):
+        driven.take([{"at": at, "user": user, "n": n} for user in range(20)], as_columns=True)
+    driven.advance(None)
+    assert [row["total"] for row, _ in driven.sent["out"][::20]] == [2**52, 2**53 + 1, 2**52 + 1]
 
 
 def test_a_snapshot_between_two_parts_of_the_results_loses_and_moves_no_session() -> None:

@@ -76,6 +76,13 @@ class Packing:
                 kernel.add(values, *after[cells])
         return after.T
 
+    def merged(self, earlier: Array, later: Array) -> Array:
+        """Return the fold's `merge` of each pair of rows. Raises: NeedsRows."""
+        one, other = earlier.T, later.T
+        with np.errstate(all="ignore"):
+            pairs = zip(self._kernels, self._cells, strict=True)
+            return np.vstack([kernel.merge(one[cells], other[cells]) for kernel, cells in pairs]).T
+
 
 class Packed(Sequence[Any]):
     """Packed accumulators in the place of a list."""
@@ -148,6 +155,28 @@ def _add_extreme(keep: np.ufunc, values: Values, kinds: Array, extremes: Array) 
     kinds[filled] = kind
 
 
+def _merge_sums(one: Array, other: Array) -> Array:
+    kinds, totals = np.maximum(one[0], other[0]), one[1] + other[1]
+    if largest(totals[kinds == _INT]) >= EXACT:
+        raise NeedsRows(_NO_NUMBERS)
+    return np.array((kinds, totals))
+
+
+def _merge_extremes(beats: np.ufunc, one: Array, other: Array) -> Array:
+    is_other = (one[0] == _NONE) | ((other[0] != _NONE) & beats(other[1], one[1]))
+    return np.where(is_other, other, one)
+
+
+def _merge_moments(one: Array, other: Array) -> Array:
+    one_counts, one_shifts, one_totals, one_squares = one
+    counts, shifts, totals, squares = other
+    deltas = shifts - one_shifts
+    moved = counts * deltas
+    both = one_counts + counts, one_shifts, one_totals + totals + moved
+    merged = np.array((*both, one_squares + squares + deltas * (2 * totals + moved)))
+    return np.where(one_counts == 0, other, np.where(counts == 0, one, merged))
+
+
 def _pack_numbers(numbers: Sequence[Any]) -> list[Sequence[Any]]:
     if not set(map(type, numbers)).issubset(_TYPES) or any(type(each) is int and abs(each) > EXACT for each in numbers):
         raise AllNeedRows(_NO_NUMBERS)
@@ -179,15 +208,21 @@ class _Kernel(NamedTuple):
     width: int
     add: Callable[..., None]
     """Adds the values to the cells, in place."""
+    merge: Callable[[Array, Array], Array]
+    """Takes the cells of earlier and of later accumulators, each as the rows of a matrix."""
     pack: Callable[[Sequence[Any]], list[Sequence[Any]]]
     unpack: Callable[..., list[Any]]
 
 
+def _extreme_kernel(keep: np.ufunc, beats: np.ufunc) -> _Kernel:
+    return _Kernel(2, partial(_add_extreme, keep), partial(_merge_extremes, beats), _pack_numbers, _unpack_numbers)
+
+
 _KERNELS = {
-    "count": _Kernel(1, _add_count, lambda counts: [counts], lambda counts: list(counts.astype(int).tolist())),
-    "sum": _Kernel(2, _add_sum, _pack_numbers, _unpack_numbers),
-    "min": _Kernel(2, partial(_add_extreme, np.minimum), _pack_numbers, _unpack_numbers),
-    "max": _Kernel(2, partial(_add_extreme, np.maximum), _pack_numbers, _unpack_numbers),
-    "mean": _Kernel(2, _add_mean, partial(_pack_moments, 2), _unpack_moments),
-    "std": _Kernel(4, _add_std, partial(_pack_moments, 4), _unpack_moments),
+    "count": _Kernel(1, _add_count, np.add, lambda counts: [counts], lambda counts: list(counts.astype(int).tolist())),
+    "sum": _Kernel(2, _add_sum, _merge_sums, _pack_numbers, _unpack_numbers),
+    "min": _extreme_kernel(np.minimum, np.less),
+    "max": _extreme_kernel(np.maximum, np.greater),
+    "mean": _Kernel(2, _add_mean, np.add, partial(_pack_moments, 2), _unpack_moments),
+    "std": _Kernel(4, _add_std, _merge_moments, partial(_pack_moments, 4), _unpack_moments),
 }

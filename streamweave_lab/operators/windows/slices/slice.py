@@ -69,6 +69,11 @@ class SliceGrid:
         """Return the last window that has this slice."""
         return number // self.stride
 
+    def slices_of(self, window: int) -> tuple[int, int, int]:
+        """Return a window's first slice, the next multiple of `width` from there on, and the slice after its last."""
+        low = window * self.stride
+        return low, low + (-low) % self.width, low + self.width
+
     def window_bounds(self, window: int) -> tuple[float, float]:
         """Return the start and the end of a window."""
         start = window * self._step
@@ -95,6 +100,8 @@ class Slice:
     item_count: int = 0
     table: KeyedTable | None = None
     """Tracks the changed panes for checkpoints; None until one needs it."""
+    packed: list[Any] | None = None
+    """A copy of the panes in arrays, for `on_columns/packed_slices.py`; None if it has none that is up to date."""
 
     def as_table(self, save: Callable[[Any], Any] | None) -> KeyedTable:
         """Return the table of the panes. `save` turns an accumulator into plain data, if that is needed."""

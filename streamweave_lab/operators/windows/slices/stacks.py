@@ -47,10 +47,8 @@ class Stacks:
 
     def merging(self, window: int) -> Generator[None, None, Iterator[tuple[Any, Entry]]]:
         """Return the keys of the window with this number, in arrival order, each with its Entry. Do not change them."""
-        grid, front, back = self._slices.grid, self._front, self._back
-        low = window * grid.stride
-        high = low + grid.width  # the window has the slices from `low` to before `high`
-        border = low + (-low) % grid.width  # `low`, rounded up to the start of a block
+        front, back = self._front, self._back
+        low, border, high = self._slices.grid.slices_of(window)  # `border` is the start of a block
         if border != self._border:
             self._border = border
             yield from front.clearing()

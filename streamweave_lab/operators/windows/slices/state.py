@@ -25,6 +25,7 @@ from typing import Any, NamedTuple
 from streamweave_lab.graph.batch import Batch, BehindTime
 from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.keyed.table import KeyedTable
@@ -42,6 +43,10 @@ from streamweave_lab.operators.windows.window_state import Due, Pane, WindowOpti
 
 Cut = tuple[int, float]
 """The index of an item in its batch, and the watermark that was before it."""
+_MOST_PACKED_SLICES = 32
+"""A packed merge reads all slices of its window. With more than these, the stacks are quicker."""
+_FEWEST_PACKED_KEYS = 128
+"""It pays if the slices have so many keys on average."""
 
 
 class Place(NamedTuple):
@@ -157,6 +162,7 @@ class SlicedState(SlidingState):
         if last >= self.first_sliced:
             time_slice = self._slices.open(number)
             self._stacks.changed.add(number)  # it may be in the stacks already, from an earlier window
+            time_slice.packed = None
         return Place(start, end, time_slice, windows, misses_some=len(windows) < until - first)
 
     def take_rows(self, items: list[Any], times: list[float]) -> None:
@@ -265,7 +271,7 @@ class SlicedState(SlidingState):
         yield from self._closing_whole(self.windows.advance(frontier))
         until = self.grid.first_after(self.windows.frontier)
         for number in self._slices.windows(self.first_sliced, until):
-            window = yield from self._merging_window(number)
+            window = yield from self._merging_window(number, is_due=True)
             yield from self._sending_merged(window)
             if self.options.allowed_lateness:
                 self.windows.add(window)  # it stays as a whole window, for late items
@@ -276,7 +282,7 @@ class SlicedState(SlidingState):
         """Yield the panes of all windows that were not sent yet."""
         yield from self._closing_whole(self.windows.close())
         for number in self._slices.windows(self.first_sliced):
-            window = yield from self._merging_window(number)
+            window = yield from self._merging_window(number, is_due=True)
             yield from self._sending_merged(window)
             yield from free(window.panes)
         self._begin_without_slices()
@@ -293,15 +299,18 @@ class SlicedState(SlidingState):
         if not window.panes:  # all were rejected
             self.node.holds -= window.item_count
         # This yields the panes, and subtracts their items from `node.holds` on the way.
-        return self.counting_down(window.panes, window.start, window.end, last_instant(window.end), window.item_count)
+        time = last_instant(window.end)
+        return self.counting_down(window.panes, window.start, window.end, time, window.item_count, window.packed)
 
-    def _merging_window(self, number: int) -> Generator[None, None, OpenWindow]:
+    def _merging_window(self, number: int, *, is_due: bool = False) -> Generator[None, None, OpenWindow]:
         """Merge window `number` from its slices and return it. Forget the slices that are in no later window."""
         window = OpenWindow(*self.grid.window_bounds(number), sent=False, panes={})
-        pairs = yield from self._stacks.merging(number)
-        for chunk in in_chunks(pairs):
-            self._add_accumulators(window.panes, chunk, window.start, window.end)
-            yield
+        if is_due:
+            yield from self._merging_packed(number, window)
+        if window.packed is None:
+            for chunk in in_chunks((yield from self._stacks.merging(number))):
+                self._add_accumulators(window.panes, chunk, window.start, window.end)
+                yield
         self.first_sliced = number + 1
         first_needed_slice = (number + 1) * self.grid.stride  # the first slice of the next window
         newest = self.newest
@@ -314,6 +323,24 @@ class SlicedState(SlidingState):
                         del newest[key]
                 yield
         return window
+
+    def _merging_packed(self, number: int, window: OpenWindow) -> Iterator[None]:
+        """Give a window packed panes, if that pays and works."""
+        if not (self.may_pack and self.sends_columns and self.grid.width <= _MOST_PACKED_SLICES):
+            return
+        low, border, high = self.grid.slices_of(number)
+        front, back = self._slices.between(low, border), self._slices.between(border, high)
+        if sum(len(each.panes) for each in (*front, *back)) < _FEWEST_PACKED_KEYS * self.grid.width:
+            return
+        from streamweave_lab.operators.windows.on_columns.packed_slices import merging_packed  # it imports NumPy
+
+        try:
+            window.packed = yield from merging_packed(self.fold, front, back)
+        except NeedsRows:
+            self.may_pack = False
+        else:
+            window.panes = window.packed.by_key
+            self._stacks = Stacks(self._slices, self.merging.merge)  # the old ones would keep their slices' entries
 
     def _add_accumulators(self, by_key: dict[Any, Any], pairs: Iterable[Any], start: float, end: float) -> None:
         """Add an accumulator that may be changed for each `(key, Entry)`. Reject the panes that could not be merged."""
