@@ -24,6 +24,7 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.graph.code.held_code import describe_argument, describe_code, text_unless_secret, wrapped_function
 from streamweave_lab.graph.code.instructions import closure_of, instructions_of
+from streamweave_lab.graph.code.lazy_imports import imported_value
 from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.code.values import digest
 from streamweave_lab.graph.fields.expressions import Expression
@@ -146,7 +147,7 @@ def _add_global(definition: Definition, namespace: dict[str, Any], name: str, at
 
     If the name stands for a module of the user's, add those members of it that the function reads as `attributes`.
     """
-    value = namespace.get(name)
+    value = imported_value(namespace, name)
     if type(value) is ModuleType:
         if origin_of(value.__name__) == "user":
             for attribute in attributes:
