@@ -74,9 +74,11 @@ class Binder(Lab):
         try:
             self._step("micromamba", "create", "-y", "-p", self.prefix, "--file", lock)
         except AssertionError as failure:
-            if (lacking := re.search(r"status: 404 \[(\S+/(\S+)-(\S+)-py\S+)\]", str(failure))) is None:
+            if (lacking := re.search(r"status: 404 \[(\S+/(\S+)-(\S+)-\S+)\]", str(failure))) is None:
                 raise
             address, name, version = lacking.groups()
+            if "/noarch/" not in address and f"\n{name}==" not in (REPOSITORY / "tests/locked.txt").read_text():
+                raise  # it may be no Python library
             shutil.rmtree(self.prefix, ignore_errors=True)
             self._create_from([line for line in locked if not line.startswith(address)])
             self._step("python", "-m", "pip", "install", "--no-deps", f"{name}=={version}")
