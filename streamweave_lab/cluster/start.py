@@ -43,6 +43,7 @@ from streamweave_lab.engine.resuming.resume import CheckpointOptions, ResumeChoi
 from streamweave_lab.errors import StateError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.items.gc_pacing import collecting_less_often
 from streamweave_lab.http.client.attached import background_loop, hook_kernel
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
 from streamweave_lab.state.stores.database import TransactionalStore
@@ -50,6 +51,7 @@ from streamweave_lab.state.stores.sqlite import SqliteStore
 from streamweave_lab.status.document import EventStatus
 
 
+@collecting_less_often()  # it imports Dask, whose objects all stay
 def start_on_workers(
     graph: Graph,
     config: Config | None,
