@@ -22,11 +22,14 @@ In statements, `t` is the user's table, `times` the times table, and `given` som
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import compress, count
 from math import inf, nextafter
 from operator import itemgetter
+from string import digits
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from zlib import crc32
 
@@ -159,8 +162,8 @@ class Changes(ABC, Generic[D]):
         elif self._rule.compares:
             horizon = self._horizons.read(db, self.stamp)
             changes = self._counting(db, changes, horizon, identify)
-        places = {identify(key): place for place, (key, _, _) in enumerate(changes)}
-        last = [changes[place] for place in sorted(places.values())]
+        places = dict(zip(map(identify, map(itemgetter(0), changes)), count()))
+        last = [*map(changes.__getitem__, sorted(places.values()))]
         self._delete(db, [key for key, _, cells in changes if cells is None])
         deleted = [key for key, _, cells in last if cells is None]
         if insert and (rows := [cells for _, _, cells in last if cells is not None]):
@@ -229,22 +232,27 @@ class Changes(ABC, Generic[D]):
     def _counting(self, db: D, changes: list[Row], horizon: float, identify: Callable[[Row], object]) -> list[Row]:
         """Return the changes that are not older than what their key has by then."""
         identities = [*map(identify, map(itemgetter(0), changes))]
-        by_key = dict(zip(identities, changes, strict=True))
-        known = dict(zip(by_key, self._known_times(db, [*by_key.values()]), strict=True))
-        counting = []
-        for identity, change in zip(identities, changes, strict=True):
-            _, time, cells = change
+        # Only repeated keys and those in doubt need a look. What the others have is earlier than all their changes.
+        known: dict[object, Any] = {key: -inf for key, times in Counter(identities).items() if times > 1}
+        known.update((identities[index], time) for index, time in self._times_in_doubt(db, changes, horizon))
+        counts = [True] * len(changes)
+        for index in compress(count(), map(known.__contains__, identities)):
+            identity, (_, time, cells) = identities[index], changes[index]
             if self._rule.version:
-                if self._version_counts(version := value_in(time), known[identity], horizon, deletes=cells is None):
-                    known[identity] = version
-                    counting.append(change)
-            elif self._rule.counts(time, known[identity], horizon, deletes=cells is None):
+                time = value_in(time)
+                counts[index] = self._version_counts(time, known[identity], horizon, deletes=cells is None)
+            else:
+                counts[index] = self._rule.counts(time, known[identity], horizon, deletes=cells is None)
+            if counts[index]:
                 known[identity] = time
-                counting.append(change)
-            elif not self._has_warned_of_future and (warning := future_warning(time, known[identity])):
-                self._has_warned_of_future = True
-                self._destination.warn(f"{self._destination.where}: {warning}", FUTURE_TIME)
-        return counting
+            elif self._rule.by_time:
+                self._warn_if_future(time, known[identity])
+        return [*compress(changes, counts)]
+
+    def _warn_if_future(self, time: float, known: float | None) -> None:
+        if not self._has_warned_of_future and (warning := future_warning(time, known)):
+            self._has_warned_of_future = True
+            self._destination.warn(f"{self._destination.where}: {warning}", FUTURE_TIME)
 
     def _version_counts(self, version: Any, known: Any, horizon: float, *, deletes: bool) -> bool:
         """Return whether a version is new enough. Raises: ValueError, which refuses only its own row."""
@@ -257,8 +265,11 @@ class Changes(ABC, Generic[D]):
         except TypeError as error:
             raise ValueError(str(error)) from None
 
-    def _known_times(self, db: D, changes: list[Row]) -> list[Any]:
-        """Return the time or version of the row or the mark of each change's key; None if it has neither."""
+    def _times_in_doubt(self, db: D, changes: list[Row], horizon: float) -> Iterator[tuple[int, Any]]:
+        """Yield the index of each change that may be too old, and the time or version of its key; None if it has none.
+
+        The database leaves out the changes that are plainly later than the horizon and than what their key has.
+        """
         names = self._time_columns()
         has_row = f"t.{quote(self._key[0])} IS NOT NULL" if self._columns else "FALSE"
         seen = f"substr(times.seen, CASE substr(times.seen, 1, 1) WHEN '@' THEN {STAMP_LENGTH + 1} ELSE 1 END)"
@@ -267,15 +278,22 @@ class Changes(ABC, Generic[D]):
         columns = [self._after_key(1, "BIGINT"), f"times.time, {exact}, times.deleted", has_row, has_seen]
         select = f"SELECT {', '.join([*columns, *(f't.{quote(name)}' for name in names)])} FROM"
         joins = f"LEFT JOIN {self._times} AS times ON {self._match('times', self._numbered)} {self._join_table()}"
-        known: list[Any] = [None] * len(changes)
-        given: list[Row] = [(*key, index) for index, (key, _, _) in enumerate(changes)]
-        for index, rank, text, is_deleted, is_there, is_ours, *values in self._query(db, select, given, joins):
+        new_rank = self._after_key(2, "DOUBLE PRECISION")
+        is_later = f"times.time < {new_rank}"
+        ranks: Iterable[float] = map(itemgetter(1), changes)
+        if self._rule.version:  # ranks decide only between a whole number and another number
+            is_later += f" AND substr(times.exact, 1, 1) IN {tuple(digits)}"
+            ranks = (float(text) if text.isdigit() else -inf for _, text, _ in changes)
+        cases = f"WHEN {new_rank} IS NULL THEN FALSE WHEN {has_row} THEN {has_seen} AND {is_later}"
+        in_doubt = f"{joins} WHERE (CASE {cases} WHEN times.deleted > 0 THEN {is_later} ELSE TRUE END) IS NOT TRUE"
+        numbered = enumerate(zip(changes, ranks, strict=True))
+        given: list[Row] = [(*change[0], index, rank if rank > horizon else None) for index, (change, rank) in numbered]
+        for index, rank, text, is_deleted, is_there, is_ours, *values in self._query(db, select, given, in_doubt):
             time = rank if text is None or rank == -inf else value_in(text)
             if is_there and not is_ours and rank != -inf:
-                known[index] = self._time_in(dict(zip(names, values, strict=True)), time, changes[index])
-            elif is_there or is_deleted:
-                known[index] = time
-        return known
+                yield index, self._time_in(dict(zip(names, values, strict=True)), time, changes[index])
+            else:
+                yield index, time if is_there or is_deleted else None
 
     def _time_in(self, row: dict[str, Any], recorded: Any, change: Row) -> Any:
         """Return the time or version of a row that another program may have written."""
@@ -384,7 +402,7 @@ def _line_of_time(time: float, deletes: bool) -> Row:
 
 def _line_of_version(text: str, deletes: bool) -> Row:
     """Return what `_record` stores of a version. Without a rank, a mark gets the 2, and is never forgotten."""
-    rank = rank_of(value_in(text))
+    rank = float(int(text)) if text.isdigit() else rank_of(value_in(text))  # the first is only quicker
     return (0.0, 2 * deletes, text) if rank is None else (rank, int(deletes), text)
 
 

@@ -28,6 +28,8 @@ from tests.postgres import Server
 
 CHANGES = sized(100_000, quick=30_000)
 ROWS, PARTITIONS = sized(1_000_000, quick=500_000), 5000
+TURNS = 3
+"""A table's rules take turns, because a machine's speed may change within seconds. All turns count."""
 TABLES = f"{CHANGES:,} changes with newest= and delete=: times the processor time of the sink with only key="
 FILES = f"{ROWS:,} rows in {PARTITIONS:,} interleaved partitions"
 RULES: dict[str, dict[str, Any]] = {
@@ -73,7 +75,8 @@ def _tables(rows: Path, few_rows: Path) -> dict[str, float]:
         }
         for kind, make_sink in kinds.items():
             seconds(few_rows, make_sink)  # for the imports
-            costs = {name: seconds(rows, partial(make_sink, **rule)) for name, rule in RULES.items()}
+            turns = [[seconds(rows, partial(make_sink, **rule)) for rule in RULES.values()] for _ in range(TURNS)]
+            costs = dict(zip(RULES, map(sum, zip(*turns, strict=True)), strict=True))
             plain = costs.pop("plain")
             ratios |= {f"{kind}, {name}": cost / plain for name, cost in costs.items()}
     return ratios

@@ -58,6 +58,19 @@ def test_a_row_of_another_program_has_the_version_in_its_column(table, version):
     assert (rows(table), drive.failures) == ([(1, 2), (2, 3)], [])
 
 
+@pytest.mark.parametrize(("stored", "earlier"), [(2**60 + 1, 2**60), (5.5, 5), (5, -1), (5, 4.5)])
+def test_a_version_just_before_that_of_an_earlier_batch_is_ignored(table, stored, earlier):
+    apply(table, [put(1, stored, 1), delete(2, stored)], columns=["k", "n"])
+    drive = apply(table, [put(1, earlier, 2), put(2, earlier, 2)], columns=["k", "n"])
+    assert (rows(table), drive.failures) == ([(1, 1)], [])
+
+
+def test_a_number_is_not_taken_for_later_than_a_stored_text(table):
+    apply(table, [put(1, "a", 1), delete(2, "a")], columns=["k", "n"])
+    drive = apply(table, [put(1, 7, 2), put(2, 7, 2)], columns=["k", "n"])
+    assert (rows(table), len(drive.failures)) == ([(1, 1)], 2)
+
+
 def test_versions_are_never_compared_with_event_times(table):
     table.driven(["k", "n"], key="k", **CDC).batch([put(1, 900, 1), delete(2, 900)], [900, 900]).finish()
     drive = apply(table, [put(1, 1, 2), put(2, 1, 2)], columns=["k", "n"])

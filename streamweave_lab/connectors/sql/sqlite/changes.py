@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import sqlite3
+from contextlib import suppress
+from functools import lru_cache
 from itertools import chain
+from operator import itemgetter
 from typing import Any
 
 from streamweave_lab.connectors.sql.changes import Changes
@@ -38,8 +41,15 @@ class SQLiteChanges(Changes[sqlite3.Connection]):
         db.execute(f"DROP TABLE IF EXISTS {self._times}")
 
     def _query(self, db: sqlite3.Connection, before: str, given: list[Row], after: str) -> list[Any]:
+        with suppress(TypeError):  # in the order of keys, each statement reads and copies fewer pages
+            given = sorted(given, key=itemgetter(0))
         found: list[Any] = []
         for rows in statement_parts(given, 256):
-            values = ",".join([f"({','.join('?' * len(rows[0]))})"] * len(rows))
-            found += db.execute(f"{before} (VALUES {values}) AS given {after}", [*chain.from_iterable(rows)])
+            found += db.execute(_statement(before, len(rows), len(rows[0]), after), [*chain.from_iterable(rows)])
         return found
+
+
+@lru_cache(128)
+def _statement(before: str, rows: int, columns: int, after: str) -> str:
+    values = ",".join([f"({','.join('?' * columns)})"] * rows)
+    return f"{before} (VALUES {values}) AS given {after}"

@@ -83,10 +83,11 @@ def insert_statement(
 
 
 def statement_parts(rows: list[Any], max_rows: int) -> Iterator[list[Any]]:
-    """Divide rows into parts whose sizes are powers of two. With so few sizes, statements stay in SQLite's cache."""
+    """Divide rows into parts of up to 7 times a power of two. With so few sizes, statements stay in SQLite's cache."""
     done = 0
     while done < len(rows):
-        count = 1 << (min(max_rows, len(rows) - done).bit_length() - 1)
+        most = min(max_rows, len(rows) - done)
+        count = most - most % (1 << max(0, most.bit_length() - 3))
         yield rows[done : done + count]
         done += count
 
