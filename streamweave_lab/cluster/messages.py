@@ -29,6 +29,7 @@ from streamweave_lab.cluster.user_code.gather import UserCode, pack_with_code
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.code.notebook_models import detach_notebook_models
 from streamweave_lab.installation import VERSION
 from streamweave_lab.masking.hiding import environment_secrets_in
@@ -204,6 +205,7 @@ def pack_job(job: Job, origin: str = "") -> PackedJob:
     """Return a job as bytes, with a new id. Raises: GraphError naming the node that cannot be sent."""
     graph = job.plan.graph
     detach_notebook_models()
+    Definitions(graph)  # does the lazy imports that the nodes use
     try:
         data, code = pack_with_code(job, graph)
     except Exception as error:

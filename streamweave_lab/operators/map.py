@@ -31,6 +31,7 @@ from streamweave_lab.errors import GraphError, MissingExtraError, user_failure
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import not_awaited_error
+from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.code.notebook_models import detach_notebook_models
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names, expression_of, predicate_of
@@ -215,6 +216,7 @@ def _check_workers(node: object, f: Callable[..., Any], workers: int | None, on:
         raise GraphError(f"{node!r}: workers must be a whole number of at least 1, not {show(workers)}")
     if on == "processes":
         detach_notebook_models()
+        Definitions().reachable_from(f)  # does the lazy imports that it uses
         try:
             as_bytes(f)
         except MissingExtraError:

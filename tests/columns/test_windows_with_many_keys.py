@@ -255,7 +255,7 @@ def test_packed_slices_give_the_windows_of_duckdb_and_the_very_floats_of_rows(se
     for start in range(0, len(rows), 100):
         for each in packed, plain:
             each.take(rows[start : start + 100], as_columns=each is packed)
-            each.advance(BEGIN + start * 0.3 + 30 * (seed % 2))  # with an odd seed, items come for merged slices
+            each.advance(BEGIN + start * 0.3 + 55 * (seed % 2))  # with an odd seed, items come for merged slices
     assert any(each.packed for each in packed.window._state._slices.all())
     for each in packed, plain:
         each.advance(None)
@@ -271,6 +271,19 @@ def test_packed_slices_give_the_windows_of_duckdb_and_the_very_floats_of_rows(se
     results = sorted((row for row, _ in packed.sent["out"]), key=lambda row: (row["start"], row["user"]))
     found = [value for row in results for name, value in row.items() if name.endswith(("_x", "rows"))]
     assert found == pytest.approx([value for row in expected for value in row])
+
+
+@pytest.mark.parametrize("fold", [sw.min, sw.max, sw.std, sw.first])
+@pytest.mark.parametrize("values", [(1, 1.0, None), (None, 1e200, None)])
+def test_slices_with_equal_or_only_missing_values_are_merged_as_for_rows(fold: Any, values: Any) -> None:
+    sent = []
+    for as_columns in True, False:
+        driven = Driven(sw.Window("w", {"value": fold("x")}, sw.Sliding(seconds=30, every=10), key="user"))
+        for at, x in zip((1, 11, 21), values, strict=True):
+            driven.take([{"at": at, "user": user, "x": x} for user in range(20)], as_columns=as_columns)
+        driven.advance(None)
+        sent.append(written(driven.sent["out"]))
+    assert sent[0] == sent[1]
 
 
 def test_slices_whose_sum_no_float_holds_are_merged_exactly() -> None:

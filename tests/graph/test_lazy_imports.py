@@ -1,12 +1,11 @@
 """A function that uses a name from `lazy import` is treated as if the import had been an ordinary one."""
 
-import pickle
+import subprocess
 import sys
 
 import pytest
 
 from streamweave_lab.graph.code.definitions import fingerprint_with_globals
-from streamweave_lab.operators.map import as_bytes
 
 pytestmark = pytest.mark.skipif(sys.version_info < (3, 15), reason="older versions have no lazy imports")
 
@@ -33,7 +32,26 @@ def test_a_missing_module_that_the_function_does_not_reach_is_no_error():
     assert function(1) == 1
 
 
-def test_the_function_can_be_sent_to_another_process():
-    pytest.importorskip("cloudpickle")
-    function = function_of("lazy import this_is_not_used, tabnanny\ndef f(): return tabnanny.__name__")
-    assert pickle.loads(as_bytes(function))() == "tabnanny"
+PROGRAM = """
+import asyncio
+import streamweave_lab as sw
+lazy import xml.dom.minidom
+lazy from fractions import Fraction
+
+def half(n):
+    return str(Fraction(xml.dom.minidom.parseString(f"<a>{n}/2</a>").firstChild.firstChild.data))
+
+async def main():
+    run = sw.Graph("g", sw.Replay("n", [1]) >> sw.Map("half", half, %s) >> sw.Collect("out")).start(%s)
+    await run.done()
+    print(run["out"].items)
+
+asyncio.run(main())
+"""
+
+
+@pytest.mark.systems
+@pytest.mark.parametrize("options", [("workers=1", ""), ("", "workers=1, shards=1")])
+def test_the_function_runs_in_other_processes(options):
+    done = subprocess.run([sys.executable, "-c", PROGRAM % options], capture_output=True, text=True, check=False)
+    assert done.stdout == "['1/2']\n", done.stderr

@@ -1,31 +1,36 @@
 """Names from `lazy import`, which Python 3.15 binds to a placeholder until their first use.
 
-A function must have the same fingerprint before and after that use, and must reach other processes. So the import of
-this module also tells pickle to send the imported object for a placeholder, which it would otherwise refuse.
+Reading a function's definition does these imports. So its fingerprint is the same before and after that use, and it can
+be pickled, which a placeholder cannot.
 """
 
 from __future__ import annotations
 
-import copyreg
+import sys
 import types
+from collections.abc import Collection
 from contextlib import suppress
-from operator import getitem
 from typing import Any
 
-_PLACEHOLDER: Any = getattr(types, "LazyImportType", None)
+_PLACEHOLDER = getattr(types, "LazyImportType", None)
 
 
-def imported_value(namespace: dict[str, Any], name: str) -> Any:
-    """Return the value of a global name, or None. If it is a lazy import, do that first, as its use would."""
-    if type(value := namespace.get(name)) is _PLACEHOLDER:
-        with suppress(Exception):  # the function may never use it, and otherwise reports the error
+def imported_value(namespace: dict[str, Any], name: str, attributes: Collection[str]) -> Any:
+    """Return the value of a global name, or None. First do its lazy import, and those of submodules in `attributes`."""
+    value: Any = namespace.get(name)
+    with suppress(Exception):  # the function may never use it, and otherwise reports the error
+        if type(value) is _PLACEHOLDER:
             value = namespace[name] = value.resolve()
+        if _PLACEHOLDER is not None and type(value) is types.ModuleType:
+            _import_submodules(value, attributes)
     return value
 
 
-def _reduced(placeholder: Any) -> tuple[Any, ...]:
-    return getitem, ([placeholder.resolve()], 0)
-
-
-if _PLACEHOLDER is not None:
-    copyreg.pickle(_PLACEHOLDER, _reduced)
+def _import_submodules(module: types.ModuleType, attributes: Collection[str]) -> None:
+    """After `lazy import a.b.c`, each of the three is imported only when it is used."""
+    waiting = [f"{name}." for name in [*getattr(sys, "lazy_modules", ())] if name.startswith(module.__name__)]
+    for attribute in attributes if waiting else ():
+        if any(name.startswith(f"{module.__name__}.{attribute}.") for name in waiting):
+            inner = getattr(module, attribute)
+            if type(inner) is types.ModuleType and inner.__name__ == f"{module.__name__}.{attribute}":
+                _import_submodules(inner, attributes)

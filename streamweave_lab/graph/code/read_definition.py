@@ -147,7 +147,7 @@ def _add_global(definition: Definition, namespace: dict[str, Any], name: str, at
 
     If the name stands for a module of the user's, add those members of it that the function reads as `attributes`.
     """
-    value = imported_value(namespace, name)
+    value = imported_value(namespace, name, attributes)
     if type(value) is ModuleType:
         if origin_of(value.__name__) == "user":
             for attribute in attributes:

@@ -176,6 +176,12 @@ def test_a_table_that_its_user_has_emptied_forgets_its_deletions(table):
     assert rows(table) == [(1, 5), (2, 5)]
 
 
+def test_the_time_of_a_row_that_its_user_has_deleted_no_longer_counts(table):
+    apply(table, [put(1, 9, 1), put(2, 9, 1), delete(3, 7), delete(4, 8)], keep_deletes=1, **CDC)
+    table.execute("DELETE FROM t WHERE k = 1")
+    assert failures_of(table, [put(1, 5, 2)], keep_deletes=1) == [put(1, 5, 2)], "it is behind the horizon"
+
+
 def test_only_deletions_work_without_event_times(table):
     [failure] = table.driven(key="k", **CDC).batch([put(1, 1)]).finish().failures
     assert isinstance(failure.error, NoEventTimeError)

@@ -202,11 +202,11 @@ def test_a_close_that_cannot_commit_releases_the_file_and_says_so_once(file, dis
 
 def test_a_failed_batch_leaves_none_of_its_rows_and_all_earlier_ones(file, disk):
     writer = file.begun().append(1)
-    disk.at(INSERT, lambda: disk.fail(INSERT))  # three rows take two statements
+    disk.at(INSERT, lambda: disk.fail(INSERT))  # nine rows take two statements
     with pytest.raises(sqlite3.OperationalError, match=FULL):
-        writer.append(2, 3, 4)
-    writer.checkpoint(5)
-    assert file.numbers() == [1, 5]
+        writer.append(*range(2, 11))
+    writer.checkpoint(11)
+    assert file.numbers() == [1, 11]
 
 
 def test_a_failure_during_the_search_for_a_refused_row_undoes_the_whole_batch(file, disk):
