@@ -286,6 +286,15 @@ def test_slices_with_equal_or_only_missing_values_are_merged_as_for_rows(fold: A
     assert sent[0] == sent[1]
 
 
+def test_a_sliding_window_of_many_keys_still_takes_late_items_after_it_was_sent() -> None:
+    size = sw.Sliding(seconds=20, every=10)
+    driven = Driven(sw.Window("w", {"n": sw.count()}, size, key="user", allowed_lateness=100))
+    driven.take([{"at": 11, "user": user} for user in range(20)], as_columns=True)
+    driven.advance(50)
+    driven.take([{"at": 11, "user": 7}], as_columns=False)
+    assert [row["n"] for row, _ in driven.sent["out"]] == [1] * 40 + [2, 2]
+
+
 def test_slices_whose_sum_no_float_holds_are_merged_exactly() -> None:
     driven = Driven(sw.Window("w", {"total": sw.sum("n")}, sw.Sliding(seconds=20, every=10), key="user"))
     for at, n in (1, 2**52), (11, 2**52 + 1):
