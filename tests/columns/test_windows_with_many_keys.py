@@ -295,6 +295,15 @@ def test_a_sliding_window_of_many_keys_still_takes_late_items_after_it_was_sent(
     assert [row["n"] for row, _ in driven.sent["out"]] == [1] * 40 + [2, 2]
 
 
+def test_sliding_windows_forget_the_codes_of_keys_that_have_gone() -> None:
+    driven = Driven(sw.Window("w", {"n": sw.count()}, sw.Sliding(seconds=2, every=1), key="user"))
+    for at in range(50):
+        driven.take([{"at": at, "user": at * 10 + n} for n in range(20)], as_columns=True)
+        driven.advance(at)
+    assert 0 < len(driven.window._state._key_codes) <= 100
+    assert [row["n"] for row, _ in driven.sent["out"][20:]] == ([1] * 10 + [2] * 10 + [1] * 10) * 48
+
+
 def test_slices_whose_sum_no_float_holds_are_merged_exactly() -> None:
     driven = Driven(sw.Window("w", {"total": sw.sum("n")}, sw.Sliding(seconds=20, every=10), key="user"))
     for at, n in (1, 2**52), (11, 2**52 + 1):

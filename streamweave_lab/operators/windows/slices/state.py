@@ -85,6 +85,7 @@ class SlicedState(SlidingState):
     def _begin_without_slices(self) -> None:
         self._slices = Slices(self.grid)
         self._stacks = Stacks(self._slices, self.merging.merge)
+        self._key_codes: dict[Any, int] = {}
         self.newest: dict[Any, Slice] = {}
         """For each key, the slice that most recently got a new Entry for it."""
         self._changes = Slices(self.grid)
@@ -335,7 +336,7 @@ class SlicedState(SlidingState):
         from streamweave_lab.operators.windows.on_columns.packed_slices import merging_packed  # it imports NumPy
 
         try:
-            window.packed = yield from merging_packed(self.fold, front, back)
+            window.packed = yield from merging_packed(self.fold, self._key_codes, front, back)
         except NeedsRows:
             self.may_pack = False
         else:
