@@ -86,6 +86,7 @@ class SlicedState(SlidingState):
         self._slices = Slices(self.grid)
         self._stacks = Stacks(self._slices, self.merging.merge)
         self._key_codes: dict[Any, int] = {}
+        """A number for each key of the slices that were packed."""
         self.newest: dict[Any, Slice] = {}
         """For each key, the slice that most recently got a new Entry for it."""
         self._changes = Slices(self.grid)
@@ -299,8 +300,8 @@ class SlicedState(SlidingState):
         self.panes_to_send += len(window.panes)
         if not window.panes:  # all were rejected
             self.node.holds -= window.item_count
-        # This yields the panes, and subtracts their items from `node.holds` on the way.
         time = last_instant(window.end)
+        # This yields the panes, and subtracts their items from `node.holds` on the way.
         return self.counting_down(window.panes, window.start, window.end, time, window.item_count, window.packed)
 
     def _merging_window(self, number: int, *, is_due: bool = False) -> Generator[None, None, OpenWindow]:
