@@ -29,7 +29,7 @@ def imported_value(namespace: dict[str, Any], name: str, attributes: Collection[
 def _import_submodules(module: types.ModuleType, attributes: Collection[str]) -> None:
     """After `lazy import a.b.c`, each of the three is imported only when it is used."""
     waiting = [f"{name}." for name in [*getattr(sys, "lazy_modules", ())] if name.startswith(module.__name__)]
-    for attribute in attributes if waiting else ():
+    for attribute in attributes:
         if any(name.startswith(f"{module.__name__}.{attribute}.") for name in waiting):
             inner = getattr(module, attribute)
             if type(inner) is types.ModuleType and inner.__name__ == f"{module.__name__}.{attribute}":

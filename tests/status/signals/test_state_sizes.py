@@ -1,6 +1,7 @@
 """The Status has the exact entries of each state, and about the bytes that the process has gained for them."""
 
 import asyncio
+import gc
 import sys
 import tracemalloc
 
@@ -48,6 +49,7 @@ def test_the_bytes_are_what_the_process_gains(name):
 @pytest.mark.parametrize("name", ["Session", "IntervalJoin", "KeyedStep, ten lists", "own lists, one hot"])
 def test_the_bytes_are_what_python_has_allocated(name):
     after(name, 10)
+    gc.collect()  # this empties Python's free lists, from which tracemalloc would not see tuples being taken
     tracemalloc.start()
     try:
         real, node = after(name, 4000, lambda run: (tracemalloc.get_traced_memory()[0], run.status().node("it")))

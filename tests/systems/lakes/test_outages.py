@@ -3,7 +3,8 @@
 import asyncio
 import sqlite3
 import traceback
-from contextlib import closing
+from contextlib import closing, suppress
+from pathlib import Path
 from urllib.parse import quote
 
 import pytest
@@ -59,8 +60,11 @@ def shown_by(run, scene):
     error = run.failure
     texts = [run.status().model_dump_json(), run.explain(), repr(run.graph["out"]), vars(run.graph["out"])]
     texts += traceback.format_exception(error) if error else []
-    files = [each for each in scene.folder.glob("state.db*") if each.is_file()]
-    return " ".join(map(str, [*texts, *(each.read_bytes() for each in files)]))
+    # A run that has just ended removes its lock, and moves SQLite's log into the database. So that is read last.
+    for file in sorted(filter(Path.is_file, scene.folder.glob("state.db*")), reverse=True):
+        with suppress(FileNotFoundError):
+            texts.append(file.read_bytes())
+    return " ".join(map(str, texts))
 
 
 @pytest.mark.one_case_in(8)
