@@ -20,7 +20,8 @@ exclude_patterns = [".*", "**/.*", "artifacts", "binder", "build", "dist", "fron
 extensions = [
     *("myst_nb", "sphinx.ext.autodoc", "sphinx_click"),
     *("sidebar", "page_links", "redirects", "output_blocks"),
-    *("python_names", "signatures", "docstrings", "code_links", "command_help", "http_routes", "codes"),
+    *("python_names", "signatures", "docstrings", "code_links", "command_help"),
+    *("http_routes", "codes", "metrics_table"),
 ]
 
 nb_execution_mode = "off"  # the notebooks are saved with their outputs, which nbval checks

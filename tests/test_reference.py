@@ -12,6 +12,8 @@ import pytest
 from playwright.sync_api import Page
 
 from docs.site.internals import INTERNAL
+from streamweave_lab.ops.metrics.series_limit import FOLDED
+from streamweave_lab.status.metrics import FAMILIES
 from tests.browser.lab import a_browser
 from tests.promises import commands, names, routes
 from tests.promises.test_links import LINKS
@@ -107,6 +109,22 @@ def test_the_reference_has_every_http_route(described: set[str]) -> None:
         for way in ways
         if f"{way.upper()} {path}" not in described
     ] == []
+
+
+def test_the_reference_describes_every_metric_as_it_is(site: Path, tab: Page) -> None:
+    tab.goto(f"{site.as_uri()}/docs/reference/metrics.html")
+    rows = [row.locator("td").all_inner_texts() for row in tab.locator("#all-metrics tbody tr").all()]
+    suffixes = {"counter": "_total", "info": "_info"}
+    assert rows == [
+        [
+            family.metric + suffixes.get(family.kind, ""),
+            family.kind,
+            ", ".join(family.labels) or "–",
+            f"{family.instrument} {family.unit}".strip(),
+            family.what,
+        ]
+        for family in (*FAMILIES, FOLDED)
+    ]
 
 
 def test_members_are_described_where_users_look_and_internal_ones_nowhere(described: set[str]) -> None:
