@@ -91,7 +91,7 @@ class Attempting(FunctionNode):
         if self._errors == (Exception,) and (status := status_of(error)) and not transient(error):
             message = (
                 f"{self.name} repeats a request that got the HTTP status {status}, which is unlikely to change; "
-                f"pass errors=sw.transient to repeat only timeouts, lost connections, 408, 429 and 5xx"
+                f"pass errors=sw.transient to repeat only timeouts, lost connections, 408, 429 and most 5xx"
             )
             self._warn_once_of("call.not_transient", message)
         if isinstance(self._errors, tuple):
