@@ -7,17 +7,33 @@ JSON lacks is an object with one entry, such as `{"date": "2024-03-25"}`.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
-from typing import Any
+from typing import Any, cast
 from uuid import UUID
 
+from streamweave_lab.extras import needing
 from streamweave_lab.graph.items.plain_values import to_plain
 from streamweave_lab.showing import show
 
+_has_nanoseconds = re.compile(r"\.\d{6}0*[1-9]").search
+
+
+def _datetime_in(text: str) -> datetime:
+    """Return the time in a text. One with nanoseconds is a value of pandas, because Python would cut them off."""
+    moment = datetime.fromisoformat(text)  # it refuses other texts, at which pandas would guess
+    if not _has_nanoseconds(text):
+        return moment
+    with needing("reading times with nanoseconds", "pandas"):
+        import pandas as pd
+    return cast("datetime", pd.Timestamp(text))
+
+
 PARSERS: dict[str, Callable[[str], Any]] = {
-    "datetime": datetime.fromisoformat,
+    "datetime": _datetime_in,
+    "Timestamp": _datetime_in,
     "date": date.fromisoformat,
     "time": time.fromisoformat,
     "Decimal": Decimal,

@@ -1,5 +1,6 @@
 """A keyed table keeps the row with the highest version, also across runs."""
 
+import pandas as pd
 import pytest
 
 import streamweave_lab as sw
@@ -42,6 +43,25 @@ def test_separate_runs_end_as_in_duckdb(table, version, columns):
         drive = apply(table, part, columns=columns)
         assert (drive.failures, warnings_of(drive)) == ([], [])
     assert rows(table) == answer(shuffled())
+
+
+@pytest.mark.parametrize("zone", [None, "UTC", "Europe/Berlin"])
+@pytest.mark.parametrize("columns", [None, ["k", "n"]])
+def test_times_that_differ_by_nanoseconds_end_as_in_duckdb(table, zone, columns):
+    start = pd.Timestamp("2024-01-01", tz=zone)
+    log = [row | {"at": start + pd.Timedelta(100 * row["at"], "ns")} for row in shuffled()]
+    for part in (log[:1], log[1:200], log[200:]):
+        assert apply(table, part, columns=columns).failures == []
+    assert rows(table) == answer(shuffled())
+
+
+@pytest.mark.parametrize("table", ["sqlite"], indirect=True)
+def test_times_of_another_program_are_not_compared_in_the_order_of_their_texts(table):
+    times = [pd.Timestamp("2024-01-01", tz="UTC") + pd.Timedelta(n, "ns") for n in (0, 1, 1000, 1001, 1002, 10**9)]
+    pairs = [(stored, new) for stored in times for new in times]
+    apply(table, [put(k, stored, 1) for k, (stored, _) in enumerate(pairs)], newest="arrival")
+    assert apply(table, [put(k, new, 2) for k, (_, new) in enumerate(pairs)]).failures == []
+    assert rows(table) == [(k, 1 if new < stored else 2) for k, (stored, new) in enumerate(pairs)]
 
 
 def test_a_list_of_names_is_compared_in_its_order_whatever_the_event_times_are(table):
