@@ -16,7 +16,7 @@ from tests.judge.command import main
 from tests.judge.showing import as_program, shrunk
 from tests.judge.troubles import TROUBLES
 from tests.judge.verdicts import Outcome, compare, judge, verdict_on
-from tests.judge.ways import Answer
+from tests.judge.ways import Answer, ask_duckdb
 
 SEEDS = range(examples(100))
 
@@ -34,6 +34,17 @@ def check(case: Case) -> None:
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_random_question_has_the_answer_of_duckdb_on_rows_columns_and_shards(seed: int) -> None:
     check(draw_case(seed))
+
+
+@pytest.mark.parametrize("seed", [702902, 701312], ids=["clip of a decimal minus a float", "no JSON reaches a join"])
+def test_a_rare_question_has_the_answer_of_duckdb(seed: int) -> None:
+    check(draw_case(seed))
+
+
+def test_a_warning_of_a_silent_input_is_needless_if_duckdb_has_rows_there() -> None:
+    case = first_case(r'(?s)"windowjoin2".*flat=True.*\nclean\nas_json_lines\n')
+    rows = ask_duckdb(case.question)
+    assert verdict_on(case, Answer(rows, ["windowjoin2 has had no item on left"]), rows).outcome is Outcome.NEEDLESS
 
 
 @pytest.mark.parametrize("trouble", [each.name for each in TROUBLES])

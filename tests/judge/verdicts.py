@@ -16,7 +16,7 @@ import pandas as pd
 
 from tests.judge.cases import Case
 from tests.judge.troubles import Trouble
-from tests.judge.ways import WAYS, Answer, Row, ask_duckdb, ask_graph, gets_no_value, has_no_pairs
+from tests.judge.ways import WAYS, Answer, Row, ask_duckdb, ask_graph, gets_no_row, gets_no_value, has_no_pairs
 
 RELATIVE_ERROR = 1e-12
 ABSOLUTE_ERROR = 1e-9
@@ -90,6 +90,9 @@ def _is_truly_absent(case: Case, message: str) -> bool:
     """Neither JSON nor the empty side of a join tells its columns, so the name may as well be misspelt."""
     if "has matched none of" in message:
         return has_no_pairs(case.question)
+    if silent := re.search(r"(\w+) has had no item on left", message):
+        is_undeclared = case.question.inputs[0].format.save.__name__.endswith(("json_lines", "dicts"))
+        return is_undeclared and gets_no_row(case.question, silent[1])
     found = re.search(r"(\w+): the field '(\w+)' was found in no item", message)
     return bool(found) and case.mentions("as_sparse|flat=True") and gets_no_value(case.question, *found.groups())
 

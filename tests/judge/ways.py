@@ -72,6 +72,11 @@ def gets_no_value(question: Question, node: str, name: str) -> bool:
     return database().sql(question.sql(f'SELECT count("{name}") FROM {rows}')).fetchall() == [(0,)]
 
 
+def gets_no_row(question: Question, node: str) -> bool:
+    """Return whether no row reaches a node, or the left input of a join. Call this after `ask_duckdb`."""
+    return database().sql(question.sql(f"SELECT count(*) FROM {question.taken[node]}")).fetchall() == [(0,)]
+
+
 def has_no_pairs(question: Question) -> bool:
     """Return whether no row has a partner in the second table. Call this after `ask_duckdb`."""
     return database().sql(question.sql(f"SELECT count(*) FROM {question.pairs}")).fetchall() == [(0,)]

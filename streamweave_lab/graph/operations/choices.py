@@ -8,6 +8,7 @@ the other operands are worked out from the fields and constants in them, which a
 from __future__ import annotations
 
 import operator
+from collections.abc import Callable
 from contextlib import suppress
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 BEYOND_BOUNDS = (operator.lt, operator.gt)
 """The comparisons of a value with the two bounds of `clip`."""
 _SAMPLES = {"bool": 1, "int": 1, "float": 1.0, "Decimal": Decimal(1)}
+_TYPED_BY_OPERANDS = ("choice", "number", "fraction")
 _NUMBERS = frozenset((bool, int, float, Decimal))
 
 
@@ -47,9 +49,13 @@ def gives(expression: Expression) -> str:
 
 def leaves_by_result(expression: Expression) -> list[list[Expression]]:
     """Return the leaves of each result that a choice may have."""
+    return list(map(_leaves, _final_results(expression)))
+
+
+def _final_results(expression: Expression) -> list[Expression]:
     if expression._gives != "choice":
-        return [_leaves(expression)]
-    return [leaves for result in results_of(expression) for leaves in leaves_by_result(result)]
+        return [expression]
+    return [final for result in results_of(expression) for final in _final_results(result)]
 
 
 def _leaves(expression: Expression) -> list[Expression]:
@@ -57,7 +63,7 @@ def _leaves(expression: Expression) -> list[Expression]:
     kind, make = expression._gives, type(expression)
     if kind == "any":
         return [] if _is_none(expression) else [expression]
-    if kind not in ("choice", "number", "fraction"):
+    if kind not in _TYPED_BY_OPERANDS:
         return [make("value", _SAMPLES.get(kind, "no number"))]
     inputs = results_of(expression) if kind == "choice" else expression._inputs
     leaves = [leaf for each in inputs for leaf in _leaves(each)]
@@ -125,12 +131,8 @@ def fill_null(expression: Expression, settle: bool) -> Function:
 def _widened_results(expression: Expression, settle: bool) -> list[Function]:
     """Return a function for each result, which gives a number the type that the other results have in that row."""
     # Results whose leaves differ only in the values of their constants are looked at once.
-    distinct = {tuple(map(_type_or_text, leaves)): leaves for leaves in leaves_by_result(expression)}
-    readers = [
-        [function_of(leaf, settle=False) for leaf in leaves]
-        for types, leaves in distinct.items()
-        if str not in types and not {int}.issuperset(types)
-    ]
+    distinct = {tuple(map(_type_or_text, _leaves(each))): each for each in _final_results(expression)}
+    readers = [_type_reader(each) for types, each in distinct.items() if str not in types and set(types) - {int}]
 
     def widened(result: Expression) -> Function:
         read = function_of(result, settle=settle)
@@ -146,12 +148,32 @@ def _type_or_text(leaf: Expression) -> object:
     return type(leaf.operands[0]) if leaf._is_constant else repr(leaf)
 
 
-def _widest(number: float, item: Any, readers: list[list[Function]]) -> float | Decimal:
+def _type_reader(expression: Expression) -> Callable[[Any], type]:
+    """Return a function that tells the type of an expression in a row, from its leaves alone."""
+    kind = expression._gives
+    if kind not in _TYPED_BY_OPERANDS:
+        read = function_of(_leaves(expression)[0], settle=False)
+        return lambda item: type(read(item))
+    operands = [*filter(_leaves, results_of(expression) if kind == "choice" else expression._inputs)]
+    readers = [_type_reader(each) for each in operands if not each._is_constant]
+    constants = {type(each.operands[0]) for each in operands if each._is_constant}
+
+    def type_in(item: Any) -> type:
+        varying = {read(item) for read in readers}
+        if not (types := varying | constants) <= _NUMBERS:
+            return object
+        if Decimal in types and float not in varying:  # only a constant float becomes a Decimal beside one
+            return Decimal
+        return float if float in types or kind == "fraction" else int
+
+    return type_in
+
+
+def _widest(number: float, item: Any, readers: list[Callable[[Any], type]]) -> float | Decimal:
     found: set[type] = set()
-    for leaves in readers:
+    for type_in in readers:
         with suppress(NoSuchFieldError):  # this result was not chosen, so the item need not have its fields
-            if (types := {type(read(item)) for read in leaves}) <= _NUMBERS:
-                found |= types
+            found.add(type_in(item))
     if Decimal in found:
         return Decimal(number) if isinstance(number, int) else decimal_as_written(number)
     return float(number) if float in found else number

@@ -47,6 +47,21 @@ def test_a_constant_gets_the_type_of_the_other_branch(price):
         assert type(expression({"a": price})) is type(price)
 
 
+@pytest.mark.parametrize(
+    ("branch", "kind"),
+    [
+        *((each, float) for each in (a - b, a / b, a - b.cast(int) / 2, a * (b.cast(int) * 0.5), a + a.sqrt())),
+        *((each, Decimal) for each in (a / 2, a * 0.5, a / b.cast(int), sw.coalesce(a, 0.5) * 2)),
+    ],
+    ids=str,
+)
+def test_a_constant_gets_the_type_that_a_calculation_with_a_decimal_has(branch, kind):
+    guarded = sw.when(b != 0).then(branch).otherwise(0)
+    rows = [{"a": Decimal("2.5"), "b": 2.0}, {"a": Decimal("2.5"), "b": 0.0}]
+    assert [type(guarded(row)) for row in rows] == [kind, kind]
+    assert type(branch.clip(100)(rows[0])) is kind
+
+
 def test_a_file_whose_first_rows_all_take_the_whole_constant_still_holds_floats(tmp_path):
     rows = sw.Replay("rows", [{"a": -1.5}] * 3000 + [{"a": 0.25}])
     step = sw.Assign("step", v=sw.when(a > 0).then(a).otherwise(0))
