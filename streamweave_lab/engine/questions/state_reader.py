@@ -22,6 +22,7 @@ from streamweave_lab.engine.core.snapshots.own_state import own_state_of
 from streamweave_lab.engine.core.watchers.state_size import state_bytes_of
 from streamweave_lab.engine.questions.settings import setting_text
 from streamweave_lab.masking.undeclared_secrets import may_be_secret
+from streamweave_lab.operators.combining.matching.keys import missing_key_on
 from streamweave_lab.operators.contents.facts import Due, Held, Items, Shown
 from streamweave_lab.operators.contents.key_texts import key_text, meanings_of
 from streamweave_lab.operators.contents.state_views import NamedView, WithStateViews, state_views_of
@@ -119,6 +120,8 @@ class StateReader:
                 f"the graph's redact hides this key of node {name!r}, so it cannot be looked up; to allow that, "
                 f"let redact return item.reveal() for the port {name + '.key'!r}"
             )
+        if None in allowed_keys:  # a join keeps the missing keys of its inputs apart, so that they do not match
+            allowed_keys += filter(self._redaction.reveals, map(missing_key_on, self._node.inputs))
         keys = yield from self._read_keys(allowed_keys)
         is_complete = True  # becomes None if the search runs out of time
         if not keys:  # the node's keys may be objects, such as dataclasses, which can only be found by their text

@@ -214,6 +214,14 @@ def test_a_key_is_found_as_an_object_and_as_it_is_typed(key: Any, typed: str) ->
         assert [each.values[0].value for each in found.keys] == ["2"]
 
 
+@pytest.mark.parametrize("kind", ["IntervalJoin", "WindowJoin"])
+def test_the_key_none_finds_the_items_of_a_join_whose_key_is_missing(kind: str) -> None:
+    items = [*READINGS[:2], READINGS[2] | {"room": None}]
+    found = looking(KEYED[kind][0](), lambda run: run.state_of("n", key=None), items)
+    assert [["'temp': -10" in each.value for each in key.values] for key in found.keys] == [[True], [True]]
+    assert "hall" not in repr(found)
+
+
 def test_a_look_changes_nothing_also_if_a_fold_changes_what_it_gets() -> None:
     popping: Any = Fold([], lambda seen, item: [*seen, item["temp"]], lambda seen: seen.pop())
 

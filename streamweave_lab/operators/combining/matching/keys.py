@@ -42,6 +42,11 @@ def comparable(key: Any) -> Any:
     return canonical
 
 
+def missing_key_on(port: str) -> tuple[None, str]:
+    """Return the key under which a join keeps the items of an input whose key is missing."""
+    return None, f"missing on {port}"
+
+
 def rekeyed(state: Any, convert: Callable[[Any], Any], merge: Callable[[Any, Any], Any]) -> Any:
     """Return a node's saved table with its keys converted. If two keys become one, `merge` combines their values.
 
@@ -94,8 +99,7 @@ class JoinKeys:
         """For each input: a key of each shape."""
         self._canonical_keys: dict[str, set[Any]] = {port: set() for port in arguments}
         """For each input: recent keys of other types, such as times, that turned out to be canonical."""
-        self._stand_ins = {port: (None, f"missing on {port}") for port in arguments}
-        """For each input: the key under which it keeps the items whose key is missing."""
+        self._stand_ins = {port: missing_key_on(port) for port in arguments}
         self._ports_keyed_by_name = {
             port for port, argument in arguments.items() if expression_of(argument.read) is not None
         }
