@@ -95,6 +95,9 @@ class FileSink(DestinationSink, TakesColumns):
         self.path = whole = (
             Path(os.fspath(path).removeprefix("file://")).expanduser() if url is None else Path(str(Url(url)))
         )
+        if partition_by is None and url is None and os.fspath(path).endswith(("/", os.sep)):
+            example = self.path / f"rows{self._usual_suffix}"
+            raise GraphError(f"{self!r}: {os.fspath(path)} names a folder; name a file in it, as in {example}")
         if partition_by is None:
             warn_of_braces(self, self.path)
         else:

@@ -28,6 +28,10 @@ _NANOSECONDS_PER_UNIT = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _MICROSECOND = timedelta(microseconds=1)
 _INT64 = range(-(2**63), 2**63)
 _START_ANEW = "convert the value, or start anew with another type for the column in schema="
+_IN_NANOSECONDS = (
+    'it has nanoseconds, so round it, or start anew with the unit "ns" for the column in schema=, as in '
+    'pyarrow.timestamp("ns", "UTC")'
+)
 
 
 class UnknownTypeError(ValueError):
@@ -73,9 +77,10 @@ def _converter(field: Any, name: str, remedy: str) -> Convert:
             pass  # reported below
         if nullable and type(value) is float and isnan(value):  # pandas writes a missing value as NaN
             return None
+        needs_unit = remedy is _START_ANEW and getattr(field.type, "unit", "ns") != "ns" and nanoseconds_of(value)
         raise ValueError(
             f"the column {name!r} has the type {field.type}, which cannot hold this {type(value).__name__} exactly; "
-            f"{remedy}"
+            f"{_IN_NANOSECONDS if needs_unit else remedy}"
         )
 
     return convert

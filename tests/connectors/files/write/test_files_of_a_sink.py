@@ -9,7 +9,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.connector_base.lineage import TakenBack
-from streamweave_lab.connectors import CSV, CSVFile, JSONLines, JSONLinesFile
+from streamweave_lab.connectors import CSV, ArrowFile, CSVFile, JSONLines, JSONLinesFile, ParquetFile
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.connectors.files.write.own_files import OwnFiles
@@ -27,6 +27,14 @@ ROW = {"k": "a", "n": 1}
 @pytest.fixture
 def path(tmp_path):
     return tmp_path / "rows"
+
+
+@pytest.mark.parametrize("sink", [ParquetFile, ArrowFile, CSVFile, JSONLinesFile])
+def test_a_path_that_ends_in_a_slash_needs_partitions(path, sink):
+    with pytest.raises(GraphError, match=wording("names a folder; name a file in it")):
+        sink("out", f"{path}/")
+    Drive(sink("out", f"{path}/", partition_by="k")).batch([ROW]).finish()
+    assert (path / "k=a").is_dir()
 
 
 def on(sink, shard, *others):

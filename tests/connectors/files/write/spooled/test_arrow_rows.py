@@ -4,6 +4,7 @@ import io
 import sys
 from decimal import Decimal
 
+import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
@@ -269,3 +270,11 @@ def test_a_row_is_staged_as_before_if_its_added_columns_are_empty():
     assert [*third.read_back(file_of(first, rows[:1]), third.schema)] == rows[:1]
     with pytest.raises(AllNeedRows, match="added columns"):
         by_columns(third, items[:1])
+
+
+def test_nanoseconds_after_a_whole_microsecond_are_refused_with_a_remedy_that_works():
+    items = [{"at": pd.Timestamp(10**18 + n, tz="UTC")} for n in (0, 1)]
+    with pytest.raises(ValueError, match=wording("it has nanoseconds")):
+        by_rows(parquet(), items)
+    declared = parquet({"at": pa.timestamp("ns", "UTC")})
+    assert table_of(declared, by_rows(declared, items)).to_pylist() == items
