@@ -8,6 +8,12 @@ has failed", and the Execution acts on them. Users hold a LocalRun, whose method
    `send_barrier` sends a *barrier*: a marker that follows the items through all nodes.
 3. `finish`, `stop`, `failed` or `abandon` leads to `end`, which halts the nodes, counts the losses and announces them.
 
+Users see the state in `lifecycle`, which changes only when the end is complete. The way there has three *stages*:
+
+- `_Active` becomes `_EndBegun` in `end`.
+- `_Active` becomes `_KeepingWork` in `failed`, if a later run could continue from the state of this one.
+- `_KeepingWork` becomes `_Active` again when that is done or the run is abandoned, and `end` follows at once.
+
 Call the methods on the run's loop, unless their docstring says "from any thread". A run on workers has one Execution
 for each *shard*, a worker's copy of the graph.
 """
@@ -19,7 +25,8 @@ import copy
 from collections.abc import AsyncIterator, Callable, Sequence
 from concurrent.futures import Future
 from contextlib import asynccontextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from enum import Enum, auto
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn, cast
 from weakref import finalize, proxy, ref
@@ -83,6 +90,39 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
     from streamweave_lab.engine.checkpoints.writer import CheckpointWriter
     from streamweave_lab.engine.questions.going_back import WaysBack
+
+
+@dataclass(frozen=True)
+class _Active:
+    """The stage in which the run can be ended, or fail."""
+
+
+@dataclass(frozen=True)
+class _KeepingWork:
+    """The stage in which a failed run keeps its state for a resume. It will end as failed, whatever comes meanwhile."""
+
+    end: Callable[[Kept | None], None]
+    """Ends the run with its failure, and with what it has kept."""
+    may_wait_for_calls: bool
+    """False after an interrupt, and once anything else has tried to end the run, such as a stop or a time limit."""
+
+
+@dataclass(frozen=True)
+class _EndBegun:
+    """The last stage: the run is ending or has ended, and nothing can change how."""
+
+
+class _Completion(Enum):
+    """Whether the nodes have done all their work. `finish` changes UNFINISHED to one of the others.
+
+    This is independent of the stage: a run whose last checkpoint fails is keeping its work when `finish` is called.
+    """
+
+    UNFINISHED = auto()
+    FINISHED = auto()
+    """Every node has ended, and the last checkpoint, if there is one, is written or has failed."""
+    HANDED_OVER = auto()
+    """Finished by a suspend without a store, so that a newer run takes the state from memory."""
 
 
 class Execution:
@@ -185,8 +225,6 @@ class Execution:
         """The part of `losses` that the end itself has caused, by edge and by node."""
         self.last_checkpoint: Checkpointed | None = None
         """The result of the checkpoint that the run ended with."""
-        self.is_handed_over = False
-        """Whether the run has ended in a suspend without a store, so that a newer run takes its state from memory."""
         self.succession = Succession()
         """Knows the run that continues from the state of this one."""
         self.keeps_work: Callable[[Execution, Callable[[Kept | None], None]], None] | None = None
@@ -195,12 +233,8 @@ class Execution:
         """The state that an earlier run has handed over in memory. A failed run may have to go back to it."""
         self.kept: Kept | None = None
         """The state that this run has kept for a resume, once it has failed."""
-        self.must_end_now = False
-        """Whether a stop, a time limit or an interrupt has come, so that a failed run waits for no more answers."""
-        self._end_as_failed: Callable[[Kept | None], None] | None = None
-        """Set from a failure until the end, while the state is being kept."""
-        self._has_finished = False
-        self._has_entered_end = False
+        self._stage: _Active | _KeepingWork | _EndBegun = _Active()
+        self._completion = _Completion.UNFINISHED
         self._before_halt: list[Callable[[], object]] = []
         self._on_end: list[Callable[[], object]] = []
         self._ended: Future[None] = Future()
@@ -405,11 +439,26 @@ class Execution:
         # `keeps_open` is the core's flag for `at_end="suspend"`.
         return self.lifecycle.state is State.SUSPENDING or (self.core.keeps_open and self.draining is None)
 
+    @property
+    def is_handed_over(self) -> bool:
+        """Whether the run has ended in a suspend without a store, so that a newer run takes its state from memory."""
+        return self._completion is _Completion.HANDED_OVER
+
+    @property
+    def is_failing(self) -> bool:
+        """Whether the run has failed, and is still keeping its work."""
+        return isinstance(self._stage, _KeepingWork)
+
+    @property
+    def may_wait_for_calls(self) -> bool:
+        """Whether the run is keeping its work, and has time to wait for the answers to its calls under way."""
+        return isinstance(self._stage, _KeepingWork) and self._stage.may_wait_for_calls
+
     def finish(self) -> None:
         """End the run, because every node has ended and the last checkpoint, if there is one, is written."""
         if not self.lifecycle.over:
-            self.is_handed_over = self.is_suspend_requested and self.checkpoints is None
-        self._has_finished = True
+            hands_over = self.is_suspend_requested and self.checkpoints is None
+            self._completion = _Completion.HANDED_OVER if hands_over else _Completion.FINISHED
         self.end(State.STOPPED, self._add_finished_event)
 
     def _add_finished_event(self) -> None:
@@ -436,34 +485,32 @@ class Execution:
 
         `why` says why supervision could not restart the node.
         """
-        if self._is_ending_or_over:
+        if not isinstance(self._stage, _Active):
             return
-        core = self.core
-        stopped_at = core.by_name[node].stopped_at if node in core.by_name else None
+        stopped_at = self.core.by_name[node].stopped_at if node in self.core.by_name else None
         if item is NO_ITEM and stopped_at is not None and stopped_at.error is error:  # an interrupt
             item = stopped_at.item
-
-        def end(kept: Kept | None) -> None:
-            nonlocal item, why
-            self._end_as_failed = None
-            if core.is_memory_full and issubclass(type(error), MemoryError):
-                item = NO_ITEM  # any other would have failed too
-                why = why or "the memory of the process is full; keep less state, or raise its limit"
-            if not self._is_ending_or_over:
-                self.kept = kept
-                self.failure = explain_failure(self, node, item, error, why)
-                if kept is not None and kept.code != "nothing":
-                    self.failure.add_note(kept.message)
-                self.end(State.FAILED, partial(add_failure_events, self, node, item, error))
-
-        if self.keeps_work is None or not core.sources_open or issubclass(type(error), AbandonedError):
+        end = partial(self._end_as_failed, node, item, error, why)
+        if self.keeps_work is None or not self.core.sources_open or issubclass(type(error), AbandonedError):
             end(None)
+        else:
+            self._stage = _KeepingWork(end, may_wait_for_calls=not issubclass(type(error), KeyboardInterrupt))
+            if not self.core.halted:  # the failure is not one of a node's work
+                self.core.fail(node, error)
+            self.keeps_work(self, end)
+
+    def _end_as_failed(self, node: str, item: Any, error: BaseException, why: str, kept: Kept | None) -> None:
+        if isinstance(self._stage, _EndBegun):  # the run was abandoned while it kept its work
             return
-        self._end_as_failed = end
-        self.must_end_now = issubclass(type(error), KeyboardInterrupt)
-        if not core.halted:  # the failure is not one of a node's work
-            core.fail(node, error)
-        self.keeps_work(self, end)
+        self._stage = _Active()
+        if self.core.is_memory_full and issubclass(type(error), MemoryError):
+            item = NO_ITEM  # any other would have failed too
+            why = why or "the memory of the process is full; keep less state, or raise its limit"
+        self.kept = kept
+        self.failure = explain_failure(self, node, item, error, why)
+        if kept is not None and kept.code != "nothing":
+            self.failure.add_note(kept.message)
+        self.end(State.FAILED, partial(add_failure_events, self, node, item, error))
 
     def discard_kept(self) -> None:
         """Count what a failed run has kept as dropped, because a newer run has begun without it."""
@@ -473,9 +520,9 @@ class Execution:
 
     def abandon(self, why: str = "its event loop ended") -> None:
         """Fail a run that was still active when its event loop or the program ended, and report that on stderr."""
-        if self._end_as_failed is not None:
-            self._end_as_failed(None)
-        if self._is_ending_or_over:
+        if isinstance(self._stage, _KeepingWork):
+            self._stage.end(None)
+        if not isinstance(self._stage, _Active):
             return
         unfinished = [source for source in self.core.sources if not source.finished]
         self.failed("", NO_ITEM, AbandonedError(why, describe_progress(unfinished)))
@@ -500,23 +547,15 @@ class Execution:
 
         `describe` adds the event that says how the run ended. The state changes after the losses are counted, so an
         ended run always shows what it dropped. The run ends even if `describe` or a callback of `on_end` fails.
+        A failed run that is keeping its work does not end here; it only stops waiting for its calls.
         """
-        self.must_end_now = True
-        if self._is_ending_or_over:
-            return
-        self._has_entered_end = True
-        self._halt()
-        self._account()
-        self._announce_end(state, describe)
-
-    @property
-    def is_failing(self) -> bool:
-        """Whether the run has failed, and is still keeping its work."""
-        return self._end_as_failed is not None
-
-    @property
-    def _is_ending_or_over(self) -> bool:
-        return self._has_entered_end or self.lifecycle.over or self.is_failing
+        if isinstance(self._stage, _KeepingWork):
+            self._stage = replace(self._stage, may_wait_for_calls=False)
+        elif isinstance(self._stage, _Active):
+            self._stage = _EndBegun()
+            self._halt()
+            self._account()
+            self._announce_end(state, describe)
 
     def _halt(self) -> None:
         """Give no node another turn, and drop the items that are left."""
@@ -545,11 +584,12 @@ class Execution:
         if core.facts:
             self.act(core.take_facts())
         if self.graph.cluster_run is None:  # else the coordinator warns once, for all shards
-            self.events.warn_of_leftovers(self.losses, is_orderly=self._has_finished)
+            self.events.warn_of_leftovers(self.losses, is_orderly=self._completion is not _Completion.UNFINISHED)
             for runner in core.runners:
                 if self.failure is None and runner.facts.rules and (rules := runner.watcher(RuleWatch)):
                     self.trends.warn_at_the_end(runner.node.name, rules.rules())
-            if self._has_finished and not self.is_suspending and self.resume_from is None:  # it has seen all items
+            # Only a run that has seen all items can say that none has matched.
+            if self._completion is _Completion.FINISHED and not self.is_suspending and self.resume_from is None:
                 counts = {each.node.name: tally.counts() for each in core.runners if (tally := each.watcher(Tally))}
                 if tallies := [(name, each["judged"], each["passed"]) for name, each in counts.items()]:
                     warn_of_no_matches(self.graph, self.events, tallies)

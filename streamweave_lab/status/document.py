@@ -287,7 +287,7 @@ class NodeStatus(_Document):
     passed: int | None = None
     """Those of them that it has passed on or matched."""
     recent_yield: float | None = None
-    """The share of the items that it has lately judged, which it has `passed`: 0 to 1."""
+    """`passed` divided by `judged`, counting only recent items: 0 to 1."""
     rules: tuple[RuleStatus, ...] | None = None
     """Of an Expect: the counts and examples of each rule. None in the nodes of `Status.shards`."""
     recent_shares: dict[str, float] | None = None

@@ -22,6 +22,7 @@ from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import Context
 from dataclasses import replace
+from enum import Enum, auto
 from functools import partial
 from typing import TypeVar
 
@@ -69,6 +70,35 @@ _STATES_FOR_REQUESTS = (State.RUNNING, State.DRAINING, State.SUSPENDING)
 """In these states a node gets a checkpoint if it asks. Regular checkpoints are taken only while the run is running."""
 
 
+class _TimerState(Enum):
+    """The state of the timer, which starts regular and requested checkpoints, one at a time.
+
+    - A node asks: WAITING becomes REQUESTED, and TAKING becomes TAKING_AND_REQUESTED.
+    - The timer starts a checkpoint: WAITING or REQUESTED becomes TAKING.
+    - That checkpoint is done: TAKING becomes WAITING, and TAKING_AND_REQUESTED becomes REQUESTED.
+    """
+
+    WAITING = auto()
+    """The timer is set for the next regular checkpoint, if the run has any."""
+    REQUESTED = auto()
+    """A node has asked for a checkpoint, which begins as soon as the state of the run allows."""
+    TAKING = auto()
+    """The timer has started a checkpoint, and is not set until that is done."""
+    TAKING_AND_REQUESTED = auto()
+    """A node has asked during that checkpoint. The barrier may have passed the node already, so it gets another."""
+
+
+class _LastCheckpoint(Enum):
+    """The state of the checkpoint with which a run ends. It only moves forward, in the order below."""
+
+    NOT_BEGUN = auto()
+    """Not all nodes have ended, or the run needs no last checkpoint."""
+    UNDER_WAY = auto()
+    """All nodes have ended. The checkpoint needs the lease, even if the run is stopped meanwhile."""
+    REPORTED = auto()
+    """The writer has saved it or has failed, and `run.last_checkpoint` says which."""
+
+
 class CheckpointScheduler:
     """Takes the checkpoints of a run: before the first item, regularly, on request, and at the end.
 
@@ -90,7 +120,7 @@ class CheckpointScheduler:
         self.gate: asyncio.Event | None = None
         """Given to a shard before its start. Nothing outside is changed until it is set, when all shards are ready."""
         self.is_prepared = False
-        """Whether every node is open and every sink has agreed to start."""
+        """Whether every node is open and every sink has agreed to start. Only a start that has to wait sets it."""
         self._steps: StartSteps
         """The calls that start the sinks, in three queues: `checks`, `beginnings`, and `undoings`, which remove
         rows from after the resumed state. Made by `prepare`."""
@@ -103,12 +133,11 @@ class CheckpointScheduler:
         self._timer: asyncio.TimerHandle | None = None
         self._every: float | None = None
         """Seconds between two regular checkpoints; None for none."""
-        self._is_requested = False
-        """Whether a node has asked for a checkpoint that has not begun yet."""
-        self._is_taking = False
-        """Whether a checkpoint that the timer has started is under way."""
-        self._is_ending = False
+        self._timer_state = _TimerState.WAITING
+        self._last = _LastCheckpoint.NOT_BEGUN
+        """Independent of the timer, whose checkpoint may still be under way when the last one begins."""
         self._begun: Future[None] = Future()
+        """Done when the sources are open or the run has ended."""
         run.on_end(self._cancel_timer)
         run.on_end(self._end_wait_for_start)
         run.core.needs_final_snapshots = writer is not None or self.commits.are_needed
@@ -387,13 +416,14 @@ class CheckpointScheduler:
 
     def _request_checkpoint(self) -> None:
         """Take a checkpoint as soon as the one under way, if any, is done."""
-        if not self._is_requested:
-            self._is_requested = True
-            if not self._is_taking:
-                self._take_after(0.0)
+        if self._timer_state is _TimerState.WAITING:
+            self._timer_state = _TimerState.REQUESTED
+            self._take_after(0.0)
+        elif self._timer_state is _TimerState.TAKING:
+            self._timer_state = _TimerState.TAKING_AND_REQUESTED
 
     def _schedule_next(self) -> None:
-        self._take_after(0.0 if self._is_requested else self._every)
+        self._take_after(0.0 if self._timer_state is _TimerState.REQUESTED else self._every)
 
     def _take_after(self, seconds: float | None) -> None:
         """Set the timer for the next checkpoint; None only cancels it."""
@@ -411,9 +441,8 @@ class CheckpointScheduler:
         state = self._run.lifecycle.state
         is_stepping = state is State.PAUSED and not self._run.core.paused  # a step waits for the sink that asks
         grants_requests = is_stepping or state in _STATES_FOR_REQUESTS
-        if state is State.RUNNING or (self._is_requested and grants_requests):
-            self._is_requested = False
-            self._is_taking = True
+        if state is State.RUNNING or (self._timer_state is _TimerState.REQUESTED and grants_requests):
+            self._timer_state = _TimerState.TAKING
             self._run_as_task(self._take_due(), "checkpoint")
         else:
             self._take_after(min(RETRY_SECONDS, self._every or RETRY_SECONDS))
@@ -422,7 +451,8 @@ class CheckpointScheduler:
         try:
             await self.take("interval")
         finally:
-            self._is_taking = False
+            needs_another = self._timer_state is _TimerState.TAKING_AND_REQUESTED
+            self._timer_state = _TimerState.REQUESTED if needs_another else _TimerState.WAITING
         self._schedule_next()
 
     # --- The end ---
@@ -430,12 +460,12 @@ class CheckpointScheduler:
     def end(self) -> None:
         """Commit the final snapshots of the nodes, and then end the run."""
         run = self._run
-        if self._is_ending:
+        if self._last is not _LastCheckpoint.NOT_BEGUN:
             return
         if not run.core.needs_final_snapshots:
             run.finish()
             return
-        self._is_ending = True
+        self._last = _LastCheckpoint.UNDER_WAY
         reason: Reason = "end"
         if run.is_suspending:
             reason = "suspend"
@@ -484,8 +514,7 @@ class CheckpointScheduler:
 
         That checkpoint may still be on its way if a drain took too long and the run was stopped.
         """
-        awaits_last_checkpoint = self._is_ending and self._run.last_checkpoint is None
-        if self._writer is not None and not awaits_last_checkpoint:
+        if self._writer is not None and self._last is not _LastCheckpoint.UNDER_WAY:
             self._writer.leave()
 
     async def written_within(self, seconds: float) -> None:
@@ -516,6 +545,7 @@ class CheckpointScheduler:
             self._record_result(self._writer, cut, report)
             if is_last:
                 run.last_checkpoint = report
+                self._last = _LastCheckpoint.REPORTED
         try:
             if report.committed:
                 await self.commits.committed(cut.snapshots)

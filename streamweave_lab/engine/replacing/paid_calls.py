@@ -29,7 +29,7 @@ def after_calls_under_way(run: Execution, go_on: Callable[[], None]) -> None:
         if run.lifecycle.over:
             return
         busy = [runner for runner in call_runners(run) if runner.slots_used]
-        if busy and core.clock.now() < deadline and not (run.must_end_now or core.paused or core.is_memory_full):
+        if busy and core.clock.now() < deadline and run.may_wait_for_calls and not (core.paused or core.is_memory_full):
             core.host.call_at(core.clock.now() + _POLL_SECONDS, check)
             return
         for runner in busy:
