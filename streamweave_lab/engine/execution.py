@@ -115,7 +115,7 @@ class _EndBegun:
 class _Completion(Enum):
     """Whether the nodes have done all their work. `finish` changes UNFINISHED to one of the others.
 
-    This is independent of the stage: a run whose last checkpoint fails is keeping its work when `finish` is called.
+    This is independent of the stage: a run that is interrupted during its last checkpoint keeps its work and finishes.
     """
 
     UNFINISHED = auto()
